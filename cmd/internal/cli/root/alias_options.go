@@ -2,6 +2,7 @@ package root
 
 import (
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
@@ -32,7 +33,7 @@ type optionExpander struct {
 func expandOptions(root *cmdutil.Command, name string, command *cmdutil.Command, words []string) ([]string, bool) {
 	e := &optionExpander{root: root, name: name, command: command, flags: slices.Concat(command.Flags, root.Flags)}
 	unread := e.read(words)
-	if slices.ContainsFunc(removingFlags, e.has) {
+	if slices.ContainsFunc(removingFlags, e.has) || e.hasFileAmongNames() {
 		return nil, false
 	}
 	if len(unread) > 0 {
@@ -156,6 +157,14 @@ func (e *optionExpander) suppliesArgument(flag string) bool {
 	})
 }
 
+// hasFileAmongNames reports whether a list of names contains what looks like a file. Other tools take
+// their output files there, as in "certificate create web.test web.crt web.key".
+func (e *optionExpander) hasFileAmongNames() bool {
+	return e.command.Args == "[NAME] ..." && slices.ContainsFunc(e.args, func(arg string) bool {
+		return slices.Contains([]string{".crt", ".csr", ".key", ".pem"}, path.Ext(arg))
+	})
+}
+
 // placeArguments moves values between flags and arguments. It reports false if they do not fit.
 func (e *optionExpander) placeArguments() bool {
 	fromFlag := e.firstArg != ""
@@ -167,7 +176,7 @@ func (e *optionExpander) placeArguments() bool {
 	}
 	// "sign jwt claims.json" could mean "jwt sign" as well as a key named jwt.
 	if !fromFlag && !strings.Contains(e.name, " ") {
-		if path, _ := resolveInGroup(e.root, e.args[0], []string{e.name}); path != nil {
+		if other, _ := resolveInGroup(e.root, e.args[0], []string{e.name}); other != nil {
 			return false
 		}
 	}

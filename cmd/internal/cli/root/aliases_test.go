@@ -104,6 +104,7 @@ func TestLinesWithoutAliases(t *testing.T) {
 		"profile create web", "cert add a.pem", "cert verify a.pem", "key create ci --type rsa", "token create --name a",
 		"sign ci a b", "sign ci a --in b", "verify ci a", "cert sign web.csr web.pem", "key show a --name b",
 		"key list --json -o yaml", "key list --json=false", "key export ci --format escrow --public",
+		"certificate create web.test web.crt web.key",
 		// An unset variable must not shift the other words.
 		"sign --key --in a", "sign --key= a", "key show --name", "key list --format --stale",
 		// These remove something.
