@@ -266,10 +266,9 @@ func addNext(sum *output.Summary, op *wire.Operation) {
 	}
 	i := slices.IndexFunc(op.Next, isWait)
 	switch {
-	case i < 0:
-	case sum.Status == output.Waiting:
+	case i >= 0 && sum.Status == output.Waiting:
 		sum.ReplaceNext(output.Step{Label: waitLabel, Command: op.Next[i]})
-	case op.Confirmed != nil && !op.Has(wire.AllConfirmed):
+	case !op.Plan && op.Confirmed != nil && !op.Has(wire.AllConfirmed):
 		sum.ReplaceNext(output.Step{Label: "Wait for them", Command: "chancery wait " + op.RequestID + " --for " + wire.AllConfirmed})
 	}
 }
