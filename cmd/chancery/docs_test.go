@@ -77,7 +77,8 @@ func manualPages(t *testing.T) []string {
 // share one, and must use distinct names for what they create.
 func runPages(t *testing.T, include func(page string) bool) {
 	t.Parallel()
-	cluster := startSignedCluster(t)
+	parent := t
+	var shared []string // started by the first page that needs it
 	for _, path := range manualPages(t) {
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -94,11 +95,17 @@ func runPages(t *testing.T, include func(page string) bool) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			env := cluster
-			if name == "approvals.md" || name == "notifications.md" { // their rules would block the other pages
-				env = startSignedCluster(t, "--nodes", "1")
+			switch name {
+			case "README.md": // it needs the only CA
+				runPage(t, name, steps, startSignedCluster(t, "--demo"))
+			case "approvals.md", "notifications.md": // their rules would block the other pages
+				runPage(t, name, steps, startSignedCluster(t, "--nodes", "1"))
+			default:
+				if shared == nil {
+					shared = startSignedCluster(parent)
+				}
+				runPage(t, name, steps, shared)
 			}
-			runPage(t, name, steps, env)
 		})
 	}
 }
