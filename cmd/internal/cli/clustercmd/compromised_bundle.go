@@ -47,8 +47,11 @@ func (in *incident) checkCallerBundle() error {
 	if stale, _, err := in.probeCertificates(); err != nil || len(stale) == 0 && !losesLeader {
 		return err
 	}
-	return wire.Errorf(wire.NotReady, "%s lacks the CAs of other voters, so you would lose access when the node is removed", file).
-		WithHint("update it, then run this command again: chancery cluster ca --out %s", shell.Quote(file))
+	refusal := wire.Errorf(wire.NotReady, "%s lacks the CAs of other voters, so you would lose access when the node is removed", file)
+	if file == in.s.ContextFile() {
+		return refusal.WithHint("export a bundle with chancery cluster ca --out ca.pem, then run this command again with --ca ca.pem")
+	}
+	return refusal.WithHint("update it, then run this command again: chancery cluster ca --out %s", shell.Quote(file))
 }
 
 // awaitRenewals waits until no reachable node uses a certificate from the removed node's CA.

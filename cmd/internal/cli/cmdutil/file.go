@@ -12,7 +12,7 @@ import (
 	"filippo.io/age/armor"
 
 	"github.com/chancery-project/chancery/client"
-	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -77,6 +77,9 @@ func (s *Session) ProtectKeys(outs ...string) error {
 			return &wire.Error{Code: "key_exists", Message: name + " holds a private key and will not be overwritten",
 				Hint: "choose another file"}
 		}
+		if _, err := config.ReadFile(name); err == nil {
+			return &wire.Error{Code: "key_exists", Message: name + " is a context file and will not be overwritten", Hint: "choose another file"}
+		}
 	}
 	return nil
 }
@@ -129,25 +132,6 @@ func (n *SecretFile) Write(secret, undo string) error {
 	kept := n.f
 	n.f = nil
 	return kept.Close()
-}
-
-// WriteSecret gives the user a secret that is part of an answer: in the file, in the answer itself with
-// -o json, or as text on stdout with a note on stderr.
-func (s *Session) WriteSecret(file *SecretFile, answer any, secret *string, text, undo, note string) error {
-	if file != nil {
-		if err := file.Write(text, undo); err != nil {
-			return err
-		}
-		*secret = ""
-	}
-	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
-		return s.Print(output.View{Value: answer})
-	}
-	s.Notef("%s", note)
-	if file != nil {
-		return nil
-	}
-	return s.WriteFile("", []byte(text+"\n"), SecretMode)
 }
 
 // Close removes the file if no secret was written.

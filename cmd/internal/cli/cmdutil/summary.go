@@ -71,10 +71,13 @@ func (s *Session) Announce(summary *output.Summary) {
 
 // Receiptf is Notef for a message that a summary replaces. The text format omits it.
 func (s *Session) Receiptf(format string, args ...any) {
-	if s.text.stderr == nil {
+	if !s.ReplacesReceipts() {
 		s.Notef(format, args...)
 	}
 }
+
+// ReplacesReceipts reports whether stderr has the text format, in which Receiptf prints nothing.
+func (s *Session) ReplacesReceipts() bool { return s.text.stderr != nil }
 
 // ClearScreen erases the terminal in the text format.
 func (s *Session) ClearScreen() error {

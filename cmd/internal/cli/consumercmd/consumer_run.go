@@ -24,13 +24,22 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+// newLogger returns the agent's logger. In the text format, the summary of --once replaces its routine lines.
+func newLogger(s *cmdutil.Session) *slog.Logger {
+	level := slog.LevelInfo
+	if s.Bool("once") && s.ReplacesReceipts() && !s.Bool("verbose") {
+		level = slog.LevelWarn
+	}
+	return slog.New(slog.NewTextHandler(s.ErrOut, &slog.HandlerOptions{Level: level}))
+}
+
 // newFollower returns what `consumer run` and `consumer confirm` share. Its Key is empty without --key.
 func newFollower(s *cmdutil.Session) (*client.Follower, error) {
 	c, err := s.Client()
 	if err != nil {
 		return nil, err
 	}
-	f := &client.Follower{Client: c, Consumer: s.Arg(0), Key: s.String("key"), Instance: s.String("instance"), Log: slog.New(slog.NewTextHandler(s.ErrOut, nil))}
+	f := &client.Follower{Client: c, Consumer: s.Arg(0), Key: s.String("key"), Instance: s.String("instance"), Log: newLogger(s)}
 	if s.String("test-exec") != "" {
 		f.TestAlgorithm = func(ctx context.Context, test *wire.AlgorithmTest, item wire.AlgorithmTestItem) error {
 			return runAlgorithmTest(ctx, s.String("test-exec"), test, item)
@@ -235,7 +244,8 @@ func newCmdConsumerRun() *cmdutil.Command {
 				DefaultText("the --out path plus .krl"),
 			cmdutil.InputFile("roots", "verify the CRLs with the root certificates in `FILE`; required with --format=crl"),
 			cmdutil.StringSlice("url", "download CRLs from `URL`; use with --format=crl").DefaultText("the key's CRLs on each public address"),
-			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS or CHANCERY_CRL_FILE").AllowEmpty(),
+			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS or CHANCERY_CRL_FILE").
+				Alias("exec-shell").AllowEmpty(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 			cmdutil.Duration("every", "check for changes every `DURATION`", 10*time.Second),
 			cmdutil.Bool("once", "update once and exit"),

@@ -86,7 +86,7 @@ type creation struct {
 func createIssuer(s *cmdutil.Session) (err error) {
 	cr := &creation{s: s}
 	defer func() {
-		if s.IsText() {
+		if s.ReplacesReceipts() {
 			s.Warn(cr.textWarnings)
 			if err != nil && cr.root != nil {
 				s.Notef("the root %s was created, and a retry will use it", cr.root.Name)

@@ -49,7 +49,7 @@ func TestWrapKeepsCommandsWhole(t *testing.T) {
 }
 
 func TestNamesKeepTheirCase(t *testing.T) {
-	for text, want := range map[string]string{"n3 is down": "n3 is down", "billing has no owner": "billing has no owner", "the key is lost": "The key is lost"} {
+	for text, want := range map[string]string{"n3 is down": "n3 is down", "billing has no owner": "billing has no owner", "the key is lost": "The key is lost", "read the file": "Read the file"} {
 		if got := capitalize(text); got != want {
 			t.Errorf("capitalize(%q) = %q", text, got)
 		}

@@ -89,8 +89,13 @@ func wrap(text string, width int) []string {
 
 // capitalize starts a message with a capital letter, unless its first word may be a name.
 func capitalize(text string) string {
-	first, _, found := strings.Cut(text, " ")
-	if !found || !slices.Contains(sentenceOpeners, first) {
+	words := strings.SplitN(text, " ", 3)
+	if len(words) < 2 {
+		return text
+	}
+	// A word before an article is a verb, as in "read the file".
+	isVerb := words[0] != "" && strings.Trim(words[0], "abcdefghijklmnopqrstuvwxyz") == "" && slices.Contains([]string{"a", "an", "the", "only"}, words[1])
+	if !isVerb && !slices.Contains(sentenceOpeners, words[0]) {
 		return text
 	}
 	return strings.ToUpper(text[:1]) + text[1:]

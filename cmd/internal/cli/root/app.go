@@ -204,7 +204,7 @@ func redactTokens(args []string) []string {
 
 func globalFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.String("context", "use the connection settings saved as `NAME`").SessionEnv("CHANCERY_CONTEXT").
+		cmdutil.String("context", "use the connection settings saved as `NAME`, or those in a context file such as ./web.context").SessionEnv("CHANCERY_CONTEXT").
 			Complete(cmdutil.ContextNames),
 		cmdutil.StringSlice("addr", "connect to `HOST:PORT,...`").SessionEnv("CHANCERY_ADDR", "CHANCERY_ADDRS").SparseList(),
 		cmdutil.InputFile("ca", "verify the cluster with the CA bundle in `FILE`").SessionEnv("CHANCERY_CA"),
