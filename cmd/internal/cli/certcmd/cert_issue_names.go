@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -72,9 +73,12 @@ func withHint(err error, hint string) error {
 
 // parseNameArgument returns the normal form of one DNS name or IP address.
 func parseNameArgument(arg string) (pki.Names, error) {
-	if _, err := os.Stat(arg); err == nil && strings.HasSuffix(arg, ".csr") {
-		return pki.Names{}, withHint(cmdutil.Usagef("%q is a file, and not a DNS name", arg),
-			"chancery cert sign --issuer ISSUER --csr "+shell.Quote(arg)+" --out FILE")
+	switch strings.ToLower(filepath.Ext(arg)) {
+	case ".csr":
+		return pki.Names{}, withHint(cmdutil.Usagef("%.80q is a file, and not a DNS name", arg), "chancery cert sign "+shell.Quote(arg))
+	case ".cer", ".crt", ".der", ".key", ".p12", ".pem", ".pfx": // other tools take their output files as arguments
+		return pki.Names{}, withHint(cmdutil.Usagef("%.80q looks like a file, and not a DNS name", arg),
+			"choose the files with --out and --key-out, or request this name with --dns")
 	}
 	name := pki.Names{DNS: []string{strings.TrimSuffix(arg, ".")}}
 	if _, err := netip.ParseAddr(arg); err == nil {

@@ -239,11 +239,15 @@ func refusedForGood(err error) bool {
 
 func newCmdCertSign() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "sign",
-		Summary:  "issue a certificate for a certificate signing request",
-		Examples: []string{"chancery cert sign --issuer corp --csr db.csr --out db.pem"},
-		Flags: slices.Concat([]cmdutil.Flag{issuerFlag().Required()}, orderFlags(), []cmdutil.Flag{
-			cmdutil.InputFile("csr", "read the PKCS#10 request from `FILE` (PEM or DER)").Required(),
+		Name:    "sign",
+		Args:    "[FILE]",
+		Summary: "issue a certificate for a certificate signing request",
+		Description: `
+			For a request in web.csr, the command writes web.pem, and chooses the issuer and the profile
+			as 'chancery cert issue' does. With --csr instead of FILE, you must specify --issuer and --out.`,
+		Examples: []string{"chancery cert sign web.csr", "chancery cert sign --issuer corp --csr db.csr --out db.pem"},
+		Flags: slices.Concat([]cmdutil.Flag{issuerFlag().DefaultText("the only issuing CA that you may use")}, orderFlags(), []cmdutil.Flag{
+			cmdutil.InputFile("csr", "read the PKCS#10 request from `FILE` (PEM or DER)"),
 			cmdutil.Bool("only-names", "ignore the names in the request and use only --dns, --ip, --uri, --email and --upn"),
 			certificateOutFlag(),
 			rootOutFlag(),
@@ -255,15 +259,24 @@ func newCmdCertSign() *cmdutil.Command {
 }
 
 func signCSR(s *cmdutil.Session) error {
-	if s.String("out") == "" && (s.Format == output.FormatTable || s.Format == output.FormatWide) {
+	file, err := requestFile(s)
+	if err != nil {
+		return err
+	}
+	if s.NArg() == 0 && s.String("out") == "" && (s.Format == output.FormatTable || s.Format == output.FormatWide) {
 		return cmdutil.Usagef("chancery cert sign requires --out FILE (- for stdout) or -o json")
 	}
 	if err := requirePEMNames(s, "out", "root-out"); err != nil {
 		return err
 	}
-	csr, err := s.ReadCSR(s.String("csr"))
+	csr, err := s.ReadCSR(file)
 	if err != nil {
 		return err
+	}
+	if s.NArg() > 0 {
+		if err := setSigningDefaults(s, file, csr); err != nil {
+			return err
+		}
 	}
 	ttl, err := orderTTL(s)
 	if err != nil {

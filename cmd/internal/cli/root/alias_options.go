@@ -2,7 +2,6 @@ package root
 
 import (
 	"net/netip"
-	"path"
 	"slices"
 	"strings"
 
@@ -33,7 +32,7 @@ type optionExpander struct {
 func expandOptions(root *cmdutil.Command, name string, command *cmdutil.Command, words []string) ([]string, bool) {
 	e := &optionExpander{root: root, name: name, command: command, flags: slices.Concat(command.Flags, root.Flags)}
 	unread := e.read(words)
-	if slices.ContainsFunc(removingFlags, e.has) || e.hasFileAmongNames() {
+	if slices.ContainsFunc(removingFlags, e.has) {
 		return nil, false
 	}
 	if len(unread) > 0 {
@@ -154,14 +153,6 @@ func (e *optionExpander) suppliesArgument(flag string) bool {
 	first, _, _ := strings.Cut(e.command.Args, " ")
 	return slices.ContainsFunc(strings.Split(strings.Trim(first, "[]."), "|"), func(placeholder string) bool {
 		return slices.Contains(placeholders, placeholder)
-	})
-}
-
-// hasFileAmongNames reports whether a list of names contains what looks like a file. Other tools take
-// their output files there, as in "certificate create web.test web.crt web.key".
-func (e *optionExpander) hasFileAmongNames() bool {
-	return e.command.Args == "[NAME] ..." && slices.ContainsFunc(e.args, func(arg string) bool {
-		return slices.Contains([]string{".crt", ".csr", ".key", ".pem"}, path.Ext(arg))
 	})
 }
 

@@ -152,7 +152,6 @@ var argumentAliases = []translation{
 // longForms lets a command take more arguments than it declares. Each extra one is the value of
 // the flag in its place. None of these flags writes a file, so a misplaced argument overwrites nothing.
 var longForms = map[string]string{
-	"cert sign":       "--csr",
 	"issuer import":   "NAME --file",
 	"jwt sign":        "KEY --claims",
 	"jwt verify":      "--key TOKEN",

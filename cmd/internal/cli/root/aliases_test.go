@@ -79,7 +79,6 @@ func TestAliases(t *testing.T) {
 		"verify ci app.tar app.sig":            "verify ci --in app.tar --sig app.sig",
 		"verify-blob --key ci --signature s a": "verify ci --sig s --in a",
 		"jwt verify web x.y.z":                 "jwt verify --key web x.y.z",
-		"cert sign web.csr":                    "cert sign --csr web.csr",
 
 		// A flag before the verb is the global one, even if the command has its own.
 		"idps --ca a create corp --ca b": "--ca a idp add corp --ca b",
@@ -104,7 +103,6 @@ func TestLinesWithoutAliases(t *testing.T) {
 		"profile create web", "cert add a.pem", "cert verify a.pem", "key create ci --type rsa", "token create --name a",
 		"sign ci a b", "sign ci a --in b", "verify ci a", "cert sign web.csr web.pem", "key show a --name b",
 		"key list --json -o yaml", "key list --json=false", "key export ci --format escrow --public",
-		"certificate create web.test web.crt web.key",
 		// An unset variable must not shift the other words.
 		"sign --key --in a", "sign --key= a", "key show --name", "key list --format --stale",
 		// These remove something.

@@ -66,7 +66,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"--signature":                     {sample: "token"},
 	"--ssh-key":                       {sample: "id_ecdsa"},
 	"--token-file":                    {sample: "token"},
-	"cert sign --csr":                 {"csr.pem", "--out output"},
+	"cert sign --csr":                 {"csr.pem", "--issuer corp --out output"},
 	"cert import --crl":               {"crl.pem", "leaf.pem"},
 	"consumer enrol --enrolment":      {"token", "x --out output"},
 	"consumer run --roots":            {"cert.pem", "x --format crl --out output --once"},
