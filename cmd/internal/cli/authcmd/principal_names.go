@@ -63,8 +63,8 @@ type namesChange struct {
 	stored    storedNames
 }
 
-func (n *namesChange) read() (err error) {
-	n.stored, err = readNames(n.s, n.principal.Name, client.Consistency(wire.Linearizable))
+func (n *namesChange) read(opts ...client.Option) (err error) {
+	n.stored, err = readNames(n.s, n.principal.Name, append(opts, client.Consistency(wire.Linearizable))...)
 	return err
 }
 

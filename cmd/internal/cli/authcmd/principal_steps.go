@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
@@ -50,7 +51,7 @@ func changePrincipal(s *cmdutil.Session, p wire.AddPrincipal, names pki.Names) e
 		return err
 	}
 	if c.names == nil && c.token == nil {
-		return operation.RunFenced(s, grantRequest(s, p))
+		return operation.RunWithWarnings(s, grantRequest(s, p), c.warnings, client.Patience(cmdutil.LeaderTimeout))
 	}
 	if s.RequestID() != "" && !isEmptyEdit(p) {
 		return cmdutil.Usagef("a request ID stands for one change, but this command makes several: omit --request-id and CHANCERY_REQUEST_ID")
@@ -80,28 +81,48 @@ func (c *principalChange) readTokenFlags() error {
 }
 
 func (c *principalChange) readNames(names pki.Names) error {
-	if names.Empty() && !c.principal.Replace {
+	change := &namesChange{s: c.s, principal: c.principal, names: names}
+	if names.Empty() {
+		if c.principal.Replace {
+			c.readNamesToDrop(change)
+		}
 		return nil
 	}
-	change := &namesChange{s: c.s, principal: c.principal, names: names}
-	err := change.read()
-	if wire.CodeOf(err) == wire.Denied && names.Empty() {
-		return nil // a caller without any role gets the refusal of the change itself
-	}
-	if err != nil {
+	if err := change.read(); err != nil {
 		return err
 	}
-	if c.principal.Replace {
-		if change.stored.handWritten && names.Empty() {
-			c.s.Notef("warning: profile %s was written or edited by hand, so --replace does not change it", change.stored.profile.Name)
-			return nil
-		}
-		if len(change.commands()) == 0 {
-			return nil // so that a team lead can replace the roles alone
-		}
+	if c.principal.Replace && len(change.commands()) == 0 {
+		return nil // so that a team lead can replace the roles alone
 	}
 	c.names = change
 	return nil
+}
+
+// readNamesToDrop is readNames for --replace without names. That command may remove a stolen
+// credential, so a problem with the names only causes a warning, and hardly delays it.
+func (c *principalChange) readNamesToDrop(change *namesChange) {
+	const patience = 3 * time.Second
+	err := change.read(client.Patience(min(patience, c.s.Timeout/4)))
+	switch {
+	case wire.CodeOf(err) == wire.Denied: // a caller without any role gets the refusal of the change itself
+	case err != nil:
+		c.warnings = append(c.warnings, fmt.Sprintf("%[1]s keeps any certificate names, because they could not be read (%[2]v); to check: chancery principal show %[1]s",
+			c.principal.Name, err))
+	case change.stored.handWritten:
+		c.s.Notef("warning: profile %s was written or edited by hand, so --replace does not change it", change.stored.profile.Name)
+	case change.stored.names.Empty():
+	case c.s.RequestID() != "":
+		c.keepNames(change, "a request ID stands for one change")
+	default:
+		c.names = change
+	}
+}
+
+// keepNames lets --replace continue without removing the principal's names.
+func (c *principalChange) keepNames(change *namesChange, cause string) {
+	c.names = nil
+	c.warnings = append(c.warnings, fmt.Sprintf("%s keeps its certificate names, because %s; an admin of all keys can remove them: %s",
+		c.principal.Name, cause, strings.Join(change.commands(), " && ")))
 }
 
 // check previews every request, so that a missing permission is found before the first change.
@@ -116,15 +137,22 @@ func (c *principalChange) check() (plans []*wire.Operation, err error) {
 	}
 	if c.names != nil {
 		plan, err := cmdutil.Call(c.s, c.names.send, preview...)
-		if wire.CodeOf(err) == wire.Denied {
+		denied := wire.CodeOf(err) == wire.Denied
+		optional := c.names.names.Empty() // see readNamesToDrop
+		switch {
+		case denied && optional:
+			c.keepNames(c.names, "you lack the permission profile.write")
+		case err != nil && optional:
+			c.keepNames(c.names, fmt.Sprintf("the preview of their removal failed (%v)", err))
+		case denied:
 			return nil, c.needsAdminError(err)
-		}
-		if err != nil {
+		case err != nil:
 			return nil, err
-		}
-		plans = append(plans, plan)
-		if c.warnings, err = c.names.warnings(); err != nil {
-			return nil, err
+		default:
+			plans = append(plans, plan)
+			if c.warnings, err = c.names.warnings(); err != nil {
+				return nil, err
+			}
 		}
 	}
 	// A caller who may add a principal may also create its token, so only the lifetime can be refused.
