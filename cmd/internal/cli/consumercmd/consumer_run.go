@@ -357,6 +357,9 @@ func runConsumer(s *cmdutil.Session) error {
 		if result.Probe != nil {
 			v.Summary.AddField("Probe", describeProbe(result.Probe))
 		}
+		if err != nil { // after NoTimeout, the session does not remove the check mark
+			v.Summary.Status = output.Warning
+		}
 		err = errors.Join(s.Print(v), err)
 	}
 	return err

@@ -96,6 +96,13 @@ func runKeyReassign(s *cmdutil.Session) error {
 	table := v
 	v.Summary = s.Summary(fmt.Sprintf("%d of %s to %s", done, output.Count(len(results.Items), "key"), s.String("to")))
 	v.Summary.Table = &table
+	switch {
+	case done == len(results.Items):
+	case done+counts[reassignPending] == len(results.Items):
+		v.Summary.Status = output.Waiting
+	default:
+		v.Summary.Status = output.Warning
+	}
 	return errors.Join(s.Print(v), reassignError(counts, outage))
 }
 
