@@ -79,12 +79,12 @@ func (s *Session) Receiptf(format string, args ...any) {
 // ReplacesReceipts reports whether stderr has the text format, in which Receiptf prints nothing.
 func (s *Session) ReplacesReceipts() bool { return s.text.stderr != nil }
 
-// ClearScreen erases the terminal in the text format.
+// ClearScreen erases the terminal in the text and table formats.
 func (s *Session) ClearScreen() error {
-	if !s.IsText() {
+	if s.Format != output.FormatTable {
 		return nil
 	}
-	return s.text.stdout.Clear()
+	return output.NewTerminal(s.Out).Clear()
 }
 
 // Flush prints the summary that is held back. Call it before a prompt that follows a summary.
