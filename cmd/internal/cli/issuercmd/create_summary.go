@@ -23,8 +23,9 @@ func (cr *creation) summarize(sum *output.Summary, op *wire.Operation) {
 	if !op.Has(wire.Committed) || op.Plan || op.Error != nil {
 		return
 	}
+	hasCertificate := cr.source != nil && len(cr.source.Chain) > 0
 	switch {
-	case cr.request.Kind == lifecycle.ExternalIssuer:
+	case cr.request.Kind == lifecycle.ExternalIssuer && !hasCertificate:
 		sum.Status = output.Waiting
 		sum.Sentence = cr.s.Sentence.Past(name) + " It cannot issue until its parent has signed its certificate."
 		sum.ReplaceNext(output.Step{Label: "Request that", Command: "chancery issuer csr " + name})
