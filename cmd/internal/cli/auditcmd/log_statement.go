@@ -2,6 +2,7 @@ package auditcmd
 
 import (
 	"fmt"
+
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
