@@ -48,6 +48,9 @@ func NewTerminal(w io.Writer) *Terminal {
 	return t
 }
 
+// Width returns the number of columns, or 0 if there is no limit.
+func (t *Terminal) Width() int { return t.width }
+
 // A style is the parameter of an SGR escape sequence.
 type style string
 

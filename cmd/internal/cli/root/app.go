@@ -165,12 +165,11 @@ func execute(ctx context.Context, root *cmdutil.Command, args []string, in io.Re
 		return err
 	}
 	if line.help {
-		page := helpPage(line.name, line.command, cmdutil.IsTerminal(out))
 		if line.name == "" && cmdutil.TextTerminal(cmdutil.FormatIn(args), out, out) != nil {
-			page = everydayPage(root)
+			_, err := io.WriteString(out, everydayPage(root))
+			return err
 		}
-		_, err := io.WriteString(out, page)
-		return err
+		return printHelp(out, line.name, line.command)
 	}
 	built := root.Build()
 	app := &cli.App{

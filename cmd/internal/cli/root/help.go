@@ -2,10 +2,12 @@ package root
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 )
 
 const (
@@ -13,12 +15,29 @@ const (
 	helpIndent = "   "
 )
 
+// A helpBuilder collects a help page whose lines have at most width columns.
+type helpBuilder struct {
+	strings.Builder
+	width int
+}
+
+// printHelp prints a command's help page, which is narrower on a narrow terminal.
+func printHelp(w io.Writer, name string, c *cmdutil.Command) error {
+	const minWidth = 60
+	terminal, width := cmdutil.IsTerminal(w), helpWidth
+	if terminal {
+		width = min(max(output.NewTerminal(w).Width(), minWidth), helpWidth)
+	}
+	_, err := io.WriteString(w, helpPage(name, c, terminal, width))
+	return err
+}
+
 // helpPage renders the help of a command. name is its path without "chancery", or "" for the root.
 //
 // Programs discover flags from piped help. So without a terminal, every page names the global
 // options, and each flag's first line has the syntax, default and variables of released versions.
-func helpPage(name string, c *cmdutil.Command, terminal bool) string {
-	var b strings.Builder
+func helpPage(name string, c *cmdutil.Command, terminal bool, width int) string {
+	b := helpBuilder{width: width}
 	writeWrapped(&b, "", sentence(c.Summary))
 	for _, paragraph := range paragraphs(c.Description) {
 		b.WriteString("\n")
@@ -77,7 +96,7 @@ func visibleFlags(flags []cmdutil.Flag) []cmdutil.Flag {
 }
 
 // writeCommands lists commands, which must be ordered by category.
-func writeCommands(b *strings.Builder, commands []*cmdutil.Command) {
+func writeCommands(b *helpBuilder, commands []*cmdutil.Command) {
 	width := 0
 	for _, name := range cmdutil.CommandNames(commands) {
 		width = max(width, len(name))
@@ -105,7 +124,7 @@ func synopsis(f cmdutil.Flag, terminal bool) string {
 	return f.PipedSynopsis()
 }
 
-func writeFlags(b *strings.Builder, flags []cmdutil.Flag, terminal bool) {
+func writeFlags(b *helpBuilder, flags []cmdutil.Flag, terminal bool) {
 	width := 0
 	for _, f := range flags {
 		width = max(width, len(synopsis(f, terminal)))
@@ -114,7 +133,7 @@ func writeFlags(b *strings.Builder, flags []cmdutil.Flag, terminal bool) {
 		prefix := fmt.Sprintf("%s%-*s  ", helpIndent, width, synopsis(f, terminal))
 		indent := strings.Repeat(" ", len(prefix))
 		switch {
-		case f.Defaults() == "" || len(prefix)+len(f.Help()) <= helpWidth:
+		case f.Defaults() == "" || len(prefix)+len(f.Help()) <= b.width:
 			writeWrapped(b, prefix, f.Help())
 		case terminal:
 			writeWrapped(b, prefix, f.Usage())
@@ -127,7 +146,7 @@ func writeFlags(b *strings.Builder, flags []cmdutil.Flag, terminal bool) {
 	}
 }
 
-func writeTerms(b *strings.Builder, indent string, terms []cmdutil.Term) {
+func writeTerms(b *helpBuilder, indent string, terms []cmdutil.Term) {
 	width := 0
 	for _, t := range terms {
 		width = max(width, len(t.Name))
@@ -138,10 +157,10 @@ func writeTerms(b *strings.Builder, indent string, terms []cmdutil.Term) {
 }
 
 // writeWrapped writes text after prefix, and aligns further lines with the end of prefix.
-func writeWrapped(b *strings.Builder, prefix, text string) {
+func writeWrapped(b *helpBuilder, prefix, text string) {
 	line, separator := prefix, ""
 	for word := range strings.FieldsSeq(text) {
-		if separator != "" && len(line)+len(separator)+len(word) > helpWidth {
+		if separator != "" && len(line)+len(separator)+len(word) > b.width {
 			b.WriteString(line + "\n")
 			line, separator = strings.Repeat(" ", len(prefix)), ""
 		}
@@ -151,11 +170,11 @@ func writeWrapped(b *strings.Builder, prefix, text string) {
 }
 
 // writeExample breaks a long command line before a flag, so that it can still be pasted.
-func writeExample(b *strings.Builder, indent, example string) {
+func writeExample(b *helpBuilder, indent, example string) {
 	const continuation = ` \`
 	line := indent + example
-	for len(line) > helpWidth {
-		at := lastFlag(line[:helpWidth-len(continuation)])
+	for len(line) > b.width {
+		at := lastFlag(line[:b.width-len(continuation)])
 		if at < 0 {
 			break
 		}

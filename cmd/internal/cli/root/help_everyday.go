@@ -70,8 +70,7 @@ func newCmdHelpAll() *cmdutil.Command {
 		Summary:  "list all commands and global options",
 		Examples: []string{"chancery help all"},
 		RunLocal: func(c *cli.Context) error {
-			_, err := io.WriteString(c.App.Writer, helpPage("", newCmdRoot(), cmdutil.IsTerminal(c.App.Writer)))
-			return err
+			return printHelp(c.App.Writer, "", newCmdRoot())
 		},
 	}
 }

@@ -31,9 +31,9 @@ func stdoutOf(t *testing.T, args ...string) string {
 
 func TestHelpFitsIn100Columns(t *testing.T) {
 	root := newCmdRoot()
-	pages := []string{helpPage("", root, true), stdoutOf(t), stdoutOf(t, "help", "verbs"), stdoutOf(t, "help", "exit-codes")}
+	pages := []string{helpPage("", root, true, helpWidth), stdoutOf(t), stdoutOf(t, "help", "verbs"), stdoutOf(t, "help", "exit-codes")}
 	eachCommand(root.Subcommands, func(name string, c *cmdutil.Command) {
-		pages = append(pages, helpPage(name, c, true), stdoutOf(t, strings.Fields(name+" --help")...))
+		pages = append(pages, helpPage(name, c, true, helpWidth), stdoutOf(t, strings.Fields(name+" --help")...))
 	})
 	for line := range strings.SplitSeq(strings.Join(pages, ""), "\n") {
 		if len(line) > 100 {
@@ -77,8 +77,8 @@ func TestFullHelpListsEveryCommand(t *testing.T) {
 
 func TestTerminalHelpListsGlobalOptionsOnce(t *testing.T) {
 	root := newCmdRoot()
-	pages := helpPage("", root, true)
-	eachCommand(root.Subcommands, func(name string, c *cmdutil.Command) { pages += helpPage(name, c, true) })
+	pages := helpPage("", root, true, helpWidth)
+	eachCommand(root.Subcommands, func(name string, c *cmdutil.Command) { pages += helpPage(name, c, true, helpWidth) })
 	if n := strings.Count(pages, "$CHANCERY_CONTEXT"); n != 1 {
 		t.Errorf("global options are listed %d times", n)
 	}
@@ -86,7 +86,7 @@ func TestTerminalHelpListsGlobalOptionsOnce(t *testing.T) {
 
 func TestPipedHelpHasDefaultsOnTheFlagLine(t *testing.T) {
 	eachCommand(newCmdRoot().Subcommands, func(name string, c *cmdutil.Command) {
-		flags, lines := visibleFlags(c.Flags), strings.Split(helpPage(name, c, false), "\n")
+		flags, lines := visibleFlags(c.Flags), strings.Split(helpPage(name, c, false, helpWidth), "\n")
 		if c.Run != nil {
 			flags = append(flags, globalFlags()...)
 		}
@@ -102,7 +102,7 @@ func TestPipedHelpHasDefaultsOnTheFlagLine(t *testing.T) {
 
 func TestPipedHelpMarksRepeatableFlags(t *testing.T) {
 	eachCommand(newCmdRoot().Subcommands, func(name string, c *cmdutil.Command) {
-		flags, page := visibleFlags(c.Flags), helpPage(name, c, false)
+		flags, page := visibleFlags(c.Flags), helpPage(name, c, false, helpWidth)
 		if c.Run != nil {
 			flags = append(flags, globalFlags()...)
 			if !strings.Contains(page, "\n"+helpIndent+"--addr value ...") {
@@ -173,9 +173,21 @@ func TestHelpExplainsEverySetting(t *testing.T) {
 
 func TestExamplesWrapOutsideQuotes(t *testing.T) {
 	quoted := "--exec 'reload --all " + strings.Repeat("x", 70) + "'"
-	var b strings.Builder
+	b := helpBuilder{width: helpWidth}
 	writeExample(&b, "", "chancery cert renew "+quoted)
 	if want := "chancery cert renew \\\n    " + quoted + "\n"; b.String() != want {
 		t.Errorf("got %q, want %q", b.String(), want)
 	}
+}
+
+func TestHelpFitsEightyColumns(t *testing.T) {
+	const width = 80
+	eachCommand(newCmdRoot().Subcommands, func(name string, c *cmdutil.Command) {
+		page, _, _ := strings.Cut(helpPage(name, c, true, width), "EXAMPLES:") // an example breaks only before a flag
+		for line := range strings.SplitSeq(page, "\n") {
+			if len(line) > width {
+				t.Errorf("%s: %q", name, line)
+			}
+		}
+	})
 }

@@ -143,7 +143,9 @@ func commandsPage() string {
 		}
 		flagTable(&b, c.Flags)
 		for _, example := range c.Examples {
-			writeExample(&b, "    ", example)
+			wrapped := helpBuilder{width: helpWidth}
+			writeExample(&wrapped, "    ", example)
+			b.WriteString(wrapped.String())
 		}
 		if len(c.Examples) > 0 {
 			b.WriteString("\n")
@@ -153,7 +155,9 @@ func commandsPage() string {
 }
 
 func writeParagraph(b *strings.Builder, text string) {
-	writeWrapped(b, "", text)
+	wrapped := helpBuilder{width: helpWidth}
+	writeWrapped(&wrapped, "", text)
+	b.WriteString(wrapped.String())
 	b.WriteString("\n")
 }
 

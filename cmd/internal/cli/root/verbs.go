@@ -146,7 +146,7 @@ func runHelpVerbs(s *cmdutil.Session) error {
 
 // verbsPage prints a block for each command, because the table is too wide for a terminal.
 func verbsPage(rows []keyVerbRow) string {
-	var b strings.Builder
+	b := helpBuilder{width: helpWidth}
 	b.WriteString("These commands change the state of a key version. For a table, add -o wide.\n")
 	for _, r := range rows {
 		fmt.Fprintf(&b, "\nkey %s\n", r.Verb)
