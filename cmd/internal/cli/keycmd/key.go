@@ -347,8 +347,17 @@ func exportKey(s *cmdutil.Session) error {
 		return err
 	}
 	if n := bytes.Count(b, []byte("-----BEGIN ")); n > 1 {
-		s.Warn([]string{fmt.Sprintf("exporting %d public keys, oldest first; cosign and OpenSSL read only the first: select one with --version, --node or --kid. "+
-			"One node's key pair does not verify another's signatures; to give all nodes the same one: chancery key rotate %s --custody shared --escrow FILE", n, s.Arg(0))})
+		s.Warn([]string{fmt.Sprintf("exporting %d public keys, oldest first; cosign and OpenSSL read only the first: select one with --version, --node or --kid. ", n) +
+			singleKeyAdvice(s, s.Arg(0))})
 	}
 	return s.WriteFile(s.String("out"), b, 0o644)
+}
+
+// singleKeyAdvice tells how to get one public key that verifies all new signatures.
+func singleKeyAdvice(s *cmdutil.Session, name string) string {
+	k, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Key, name), client.Patience(time.Second))
+	if err == nil && k.Custody != lifecycle.Distributed && k.ActiveVersion != 0 {
+		return fmt.Sprintf("New signatures need the active version: chancery key export %s --version %d", name, k.ActiveVersion)
+	}
+	return "One node's key pair does not verify another's signatures; to give all nodes the same one: chancery key rotate " + name + " --custody shared --escrow FILE"
 }

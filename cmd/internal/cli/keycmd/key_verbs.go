@@ -104,11 +104,25 @@ func printRotated(s *cmdutil.Session, op *wire.Operation) error {
 			view.Summary.Sentence = strings.Replace(view.Summary.Sentence, operation.NotSigningYet, start, 1)
 		}
 	}
+	if err == nil && s.IsText() && hasExternalParent(s, k) {
+		view.Summary.Status = output.Waiting
+		view.Summary.Sentence = s.Sentence.WithVersions("a new version").Past(op.Key) + " It cannot issue until its parent has signed its certificate."
+		view.Summary.Next = output.Step{Label: "See what is needed", Command: "chancery status"}
+	}
 	if err := s.Print(view); err != nil || note == "" {
 		return err
 	}
 	s.Receiptf("%s", note)
 	return nil
+}
+
+// hasExternalParent reports whether a key is a CA whose certificates come from a ceremony or another CA.
+func hasExternalParent(s *cmdutil.Session, k *wire.Key) bool {
+	if k.Purpose != lifecycle.ForCertificate {
+		return false
+	}
+	issuer, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Issuer, k.Name))
+	return err == nil && issuer.Kind == lifecycle.ExternalIssuer
 }
 
 func newCmdKeyActivate() *cmdutil.Command {
