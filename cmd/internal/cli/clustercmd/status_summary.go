@@ -36,9 +36,6 @@ func statusSummary(st *wire.Status, development bool) *output.Summary {
 	if n := st.OpenProposals; n > 0 {
 		sum.Note(output.Count(n, "proposal") + output.Plural(n, " is", " are") + " waiting for approval: chancery proposal list")
 	}
-	if n := st.Keys.WithoutActive; n > 0 {
-		sum.Note(output.Count(n, "key") + output.Plural(n, " has", " have") + " no active version: chancery key list")
-	}
 	var raise strings.Builder
 	writeFormatRaise(&raise, st)
 	for line := range strings.Lines(raise.String()) {

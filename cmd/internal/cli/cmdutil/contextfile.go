@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // ContextFile returns the path in --context or CHANCERY_CONTEXT, or "" if no file is selected.
@@ -36,6 +38,25 @@ func (s *Session) ContextFileToken() client.TokenSource {
 		}
 		return client.Bearer{Token: file.Token}, nil
 	}
+}
+
+// addContextFileHint replaces the advice to log in or to export a CA bundle, which does not help a
+// machine that has only a context file.
+func (s *Session) addContextFileHint(err error) error {
+	const replace = "have an admin create a new one: chancery token create PRINCIPAL --context-out FILE"
+	path, hint := s.ContextFile(), ""
+	gone, unavailable := errors.AsType[*client.Unavailable](err)
+	switch {
+	case path == "":
+	case unavailable && gone.UntrustedCertificate && !gone.DifferentCluster && s.Profile.CA == path:
+		hint = path + " lacks the CAs of the cluster's current nodes, as after a restore; " + replace
+	case wire.CodeOf(err) == wire.Unauthenticated && s.ContextFileToken() != nil:
+		hint = "if the token in " + path + " has expired or was revoked, " + replace
+	}
+	if hint == "" {
+		return err
+	}
+	return &Error{ErrorInfo: ErrorInfo{Hint: hint}, Cause: err}
 }
 
 // ContextOutFlag selects the file of Session.CreateContextFile.

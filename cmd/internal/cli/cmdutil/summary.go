@@ -207,26 +207,3 @@ type Unfinished struct {
 	Warning string
 	Next    output.Step
 }
-
-// PrintTextError prints an error in the text format, and returns the exit code. The lines of advice
-// follow the error's hint.
-func PrintTextError(t *output.Terminal, err error, advice []string) int {
-	e := DescribeError(err)
-	m := output.Message{Status: output.Failed, Text: e.Message}
-	if e.Exit == ExitPending || e.Code == "wait_timed_out" {
-		m.Status = output.Waiting
-	}
-	switch {
-	case strings.HasPrefix(e.Hint, "chancery "):
-		m.Details = append(m.Details, "Next: "+e.Hint)
-	case e.Hint != "":
-		m.Details = strings.Split(e.Hint, "\n")
-	}
-	uncertain := e.Exit == ExitUnknown || m.Status == output.Waiting
-	if uncertain && e.RequestID != "" && !strings.Contains(e.Message+e.Hint, e.RequestID) {
-		m.Details = append(m.Details, "Request ID: "+e.RequestID)
-	}
-	m.Details = append(m.Details, advice...)
-	_ = t.PrintMessage(m) // there is nowhere to report a closed stderr
-	return e.Exit
-}

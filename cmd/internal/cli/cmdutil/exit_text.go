@@ -1,0 +1,56 @@
+package cmdutil
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+)
+
+// PrintTextError prints an error in the text format, and returns the exit code. The lines of advice
+// follow the error's hint.
+func PrintTextError(t *output.Terminal, err error, advice []string) int {
+	e := DescribeError(err)
+	m := output.Message{Status: output.Failed, Text: e.Message}
+	if gone, ok := errors.AsType[*client.Unavailable](err); ok {
+		m.Text = strings.Replace(m.Text, strings.Join(gone.Tried, "; "), mergeAttempts(gone.Tried), 1)
+	}
+	if e.Exit == ExitPending || e.Code == "wait_timed_out" {
+		m.Status = output.Waiting
+	}
+	switch {
+	case strings.HasPrefix(e.Hint, "chancery "):
+		m.Details = append(m.Details, "Next: "+e.Hint)
+	case e.Hint != "":
+		m.Details = strings.Split(e.Hint, "\n")
+	}
+	uncertain := e.Exit == ExitUnknown || m.Status == output.Waiting
+	if uncertain && e.RequestID != "" && !strings.Contains(e.Message+e.Hint, e.RequestID) {
+		m.Details = append(m.Details, "Request ID: "+e.RequestID)
+	}
+	m.Details = append(m.Details, advice...)
+	_ = t.PrintMessage(m) // there is nowhere to report a closed stderr
+	return e.Exit
+}
+
+// mergeAttempts lists the failures of several nodes, and each cause only once.
+func mergeAttempts(attempts []string) string {
+	var causes []string
+	addrs := map[string][]string{}
+	for _, attempt := range attempts {
+		addr, cause, found := strings.Cut(attempt, ": ")
+		if !found {
+			return strings.Join(attempts, "; ")
+		}
+		cause = strings.TrimPrefix(cause, "dial tcp "+addr+": connect: ")
+		if addrs[cause] == nil {
+			causes = append(causes, cause)
+		}
+		addrs[cause] = append(addrs[cause], addr)
+	}
+	for i, cause := range causes {
+		causes[i] = output.List(addrs[cause]) + ": " + cause
+	}
+	return strings.Join(causes, "; ")
+}
