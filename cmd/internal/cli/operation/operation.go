@@ -100,7 +100,11 @@ func WaitOptions(s *cmdutil.Session, level string) []client.Option {
 		return s.ChangeOptions()
 	}
 	// Half of the time, so that the answer arrives before the command's own timeout.
-	return s.ChangeOptions(client.Wait(level, min(maxHold, s.Timeout/2)))
+	hold := min(maxHold, s.Timeout/2)
+	if s.IsText() && (level == wire.Approved || level == wire.Activated) {
+		hold = min(hold, time.Second) // these can take long, and only Follow shows progress
+	}
+	return s.ChangeOptions(client.Wait(level, hold))
 }
 
 // Finish prints the outcome of a change after waiting for each given level; "" waits for
