@@ -45,7 +45,7 @@ func (s *Session) fileKind(path string) (kind FileKind) {
 		if f.file <= kind {
 			continue
 		}
-		if f.IsRepeatable() && slices.Contains(s.StringSlice(f.name), path) || !f.IsRepeatable() && s.String(f.name) == path {
+		if (f.IsRepeatable() && slices.Contains(s.StringSlice(f.name), path)) || (!f.IsRepeatable() && s.String(f.name) == path) {
 			kind = f.file
 		}
 	}

@@ -49,7 +49,7 @@ func backupNow(s *cmdutil.Session) error {
 	v.AddField("backup", a.File)
 	v.AddField("entry", fmt.Sprint(a.Entry))
 	v.AddField("size", fmt.Sprintf("%d bytes", a.Size))
-	v.Summary = s.Summary(fmt.Sprintf("%s (%s)", a.File, output.Bytes(int64(a.Size))))
+	v.Summary = s.Summary(fmt.Sprintf("%s (%s)", a.File, output.Bytes(a.Size)))
 	return s.Print(v)
 }
 

@@ -48,7 +48,7 @@ func runInit(c *cli.Context) error {
 		return err
 	}
 	summary := done(initSentence, conf.Cluster.Name+" on "+conf.NodeName)
-	summary.AddField("Cluster ID", string(id))
+	summary.AddField("Cluster ID", id)
 	summary.AddField("Admin's credential", c.String("admin-out"))
 	summary.Warn("Move admin.key off this server; a node needs it only during recover or restore.")
 	summary.Next = output.Step{Label: "Start the node", Command: startCommand(c)}
