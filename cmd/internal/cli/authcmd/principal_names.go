@@ -2,7 +2,6 @@ package authcmd
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -155,61 +154,4 @@ func nameFlags(names pki.Names) string {
 	add("ip", names.IPs)
 	add("uri", names.URIs)
 	return flags.String()
-}
-
-// warnings returns what the caller may not expect of the change. It refuses to grant names to a
-// principal that is revoked or does not exist, because a later principal of that name would get them.
-func (n *namesChange) warnings() ([]string, error) {
-	name, roles := n.principal.Name, n.principal.Roles
-	var warnings []string
-	if removed := n.removed(); !removed.Empty() {
-		warnings = append(warnings, fmt.Sprintf("existing certificates for %s stay valid, but cannot be renewed; to list them: chancery cert list --requester %s",
-			output.List(principalnames.All(removed)), name))
-	}
-	if n.principal.Take || n.names.Empty() {
-		return warnings, nil
-	}
-	if n.principal.Add {
-		existing, err := cmdutil.Call(n.s, cmdutil.WithArg((*client.Client).Principal, name), client.Consistency(wire.Linearizable))
-		if err != nil {
-			return nil, err
-		}
-		if existing.RevokedAt != 0 {
-			return nil, wire.Errorf(wire.PrincipalNotFound, "principal %s was revoked", name).WithHint("add another one: chancery principal add NAME%s", nameFlags(n.names))
-		}
-		roles = slices.Concat(roles, existing.Roles)
-	}
-	issuers, err := usableIssuers(n.s, roles)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(issuers) == 0:
-		warnings = append(warnings, fmt.Sprintf("%[1]s cannot request certificates until it has the signer role on an issuer: chancery principal grant %[1]s --role signer:ISSUER", name))
-	case len(issuers) > 1:
-		warnings = append(warnings, fmt.Sprintf("%s can request these names from %d issuers: %s", name, len(issuers), output.List(issuers)))
-	}
-	return warnings, nil
-}
-
-// usableIssuers returns the issuers on which the roles include signer.
-func usableIssuers(s *cmdutil.Session, roles []string) ([]string, error) {
-	var principal lifecycle.Principal
-	for _, role := range roles {
-		grant, err := lifecycle.ParseGrant(role)
-		if err != nil {
-			return nil, err
-		}
-		principal.Grants = append(principal.Grants, grant)
-	}
-	issuers, err := cmdutil.ListAll(s, (*client.Client).Issuers)
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	for _, issuer := range issuers.Items {
-		if principal.SignsWith(lifecycle.KeyID(issuer.Name)) {
-			names = append(names, issuer.Name)
-		}
-	}
-	return names, nil
 }

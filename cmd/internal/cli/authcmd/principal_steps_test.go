@@ -46,3 +46,23 @@ func TestNamesDoNotBlockReplace(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedWarningsDoNotBlockReplace(t *testing.T) {
+	changes := 0
+	got := clitest.RunUntilTimeout(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method != http.MethodGet:
+			if !r.URL.Query().Has("plan") {
+				changes++
+			}
+			clitest.Respond(w, wire.Operation{Reached: wire.Committed, Committed: &wire.Reached{At: 1}, Complete: true})
+		case strings.Contains(r.URL.Path, principalnames.ProfileName("web")):
+			clitest.RespondError(wire.ProfileNotFound)(w)
+		default:
+			clitest.RespondError(wire.NotLeader)(w)
+		}
+	}, "principal add web --replace --dns web.test")
+	if got.Code != 0 || changes != 2 || strings.Count(got.Stdout, "could not check") != 3 {
+		t.Errorf("got %d changes and %+v, want 2 changes and 3 warnings", changes, got)
+	}
+}
