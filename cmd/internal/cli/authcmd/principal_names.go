@@ -60,6 +60,9 @@ type namesChange struct {
 	principal wire.AddPrincipal // its Add and Take fields select the operation
 	names     pki.Names         // from the command line
 	stored    storedNames
+
+	// The method warnings sets these fields.
+	forbidden pki.Names // the names that the constraints of every usable issuer forbid
 }
 
 func (n *namesChange) read(opts ...client.Option) (err error) {

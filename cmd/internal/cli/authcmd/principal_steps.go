@@ -356,24 +356,26 @@ func (c *principalChange) print(token *wire.CreatedToken) error {
 	}{Operation: op}
 	v := operation.Result(c.s, op)
 	v.Value = &result
-	var names pki.Names
+	var names, usable pki.Names
 	if c.names != nil {
 		names = c.names.wanted()
+		usable = principalnames.Difference(names, c.names.forbidden)
 	}
 	if all := principalnames.All(names); len(all) > 0 {
 		result.Profile = principalnames.ProfileName(c.principal.Name)
 		v.AddField("profile", result.Profile)
 		v.AddField("certificate names", strings.Join(all, " "))
-		if !c.principal.Add && !c.principal.Take { // otherwise the sentence has the names
-			v.Summary.AddSentence("It may request certificates for " + output.List(all) + ".")
-		}
+	}
+	sentenceHasNames := c.principal.Add || c.principal.Take
+	if !sentenceHasNames && !usable.Empty() {
+		v.Summary.AddSentence("It may request certificates for " + output.List(principalnames.All(usable)) + ".")
 	}
 	if token != nil {
 		result.ContextFile, result.TokenID, result.TokenExpiresAt = c.s.String("context-out"), token.ID, token.ExpiresAt
 		v.AddField("context file", result.ContextFile)
 		v.AddField("token", token.ID+", valid until "+output.Time(token.ExpiresAt))
 		addContextFile(c.s, v.Summary, token)
-		v.Summary.ReplaceNext(firstUse(result.ContextFile, names))
+		v.Summary.ReplaceNext(firstUse(result.ContextFile, usable))
 	}
 	return c.s.Print(v)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/principalnames"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -93,10 +94,52 @@ func (n *namesChange) issuerWarnings(grantee *lifecycle.Principal) []string {
 	if len(usable) == 0 {
 		return []string{fmt.Sprintf("%[1]s cannot request certificates until it has the signer role on an issuer: chancery principal grant %[1]s --role signer:ISSUER", name)}
 	}
-	if len(usable) > 1 {
+	for _, dns := range n.names.DNS {
+		if !slices.ContainsFunc(usable, func(issuer string) bool { return permitsDNS(all.Items, issuer, dns) }) {
+			n.forbidden.DNS = append(n.forbidden.DNS, dns)
+		}
+	}
+	if !n.forbidden.Empty() {
+		warnings = append(warnings, fmt.Sprintf("%s cannot get a certificate for %s, because of the name constraints of %s; to see them: chancery issuer show %s",
+			name, output.List(n.forbidden.DNS), output.List(usable), usable[0]))
+	}
+	permitted := principalnames.Difference(n.names, n.forbidden)
+	if len(usable) > 1 && !permitted.Empty() {
 		warnings = append(warnings, fmt.Sprintf("%s can request these names from %d issuers: %s", name, len(usable), output.List(usable)))
 	}
 	return warnings
+}
+
+// permitsDNS reports whether the name constraints of an issuer and of its parents allow a DNS name.
+func permitsDNS(all []wire.Issuer, issuer, name string) bool {
+	for range all { // no chain is longer
+		i := slices.IndexFunc(all, func(other wire.Issuer) bool { return other.Name == issuer })
+		if i < 0 {
+			break
+		}
+		if !slices.ContainsFunc(scopesOf(&all[i]), func(scope pki.CAScope) bool { return scope.PermitsDNS(name) }) {
+			return false
+		}
+		issuer = all[i].Parent
+	}
+	return true
+}
+
+// scopesOf returns the scopes of an issuer's active CA certificates, or of its settings if it has none yet.
+func scopesOf(issuer *wire.Issuer) []pki.CAScope {
+	var scopes []pki.CAScope
+	for _, instance := range issuer.Instances {
+		if instance.State != lifecycle.Active.String() {
+			continue
+		}
+		if cert, err := userinput.CA(issuer.Name, []byte(instance.PEM)); err == nil {
+			scopes = append(scopes, pki.ScopeOf(cert))
+		}
+	}
+	if len(scopes) == 0 {
+		return []pki.CAScope{pki.ScopeOfTerms(&issuer.Terms)}
+	}
+	return scopes
 }
 
 // profileWarnings warns about added names that other principals were granted before.
