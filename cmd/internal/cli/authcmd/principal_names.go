@@ -62,7 +62,9 @@ type namesChange struct {
 	stored    storedNames
 
 	// The method warnings sets these fields.
-	forbidden pki.Names // the names that the constraints of every usable issuer forbid
+	forbidden pki.Names      // the names that the constraints of every usable issuer forbid
+	requester pki.Requester  // the principal, as the rules of a profile see it
+	profiles  []wire.Profile // of the whole cluster
 }
 
 func (n *namesChange) read(opts ...client.Option) (err error) {
@@ -157,4 +159,25 @@ func nameFlags(names pki.Names) string {
 	add("ip", names.IPs)
 	add("uri", names.URIs)
 	return flags.String()
+}
+
+// issueCommand returns the command with which the principal gets a certificate for its first DNS
+// name or IP address, or "" if it can get none.
+func (n *namesChange) issueCommand() string {
+	usable := principalnames.Difference(n.wanted(), n.forbidden)
+	hosts := slices.Concat(usable.DNS, usable.IPs)
+	if len(hosts) == 0 {
+		return ""
+	}
+	command, own := "cert issue "+shell.Quote(hosts[0]), principalnames.ProfileName(n.principal.Name)
+	for _, p := range n.profiles {
+		if p.Name == own || !slices.Contains(p.Terms.ExtendedUsage, "serverAuth") {
+			continue
+		}
+		other := pki.Profile{Name: p.Name, Terms: p.Terms}
+		if other.Allows(n.requester, onlyName(usable, hosts[0])) == nil {
+			return command + " --profile " + own // cert issue would not choose it by itself
+		}
+	}
+	return command
 }

@@ -1,11 +1,11 @@
 package authcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -375,16 +375,17 @@ func (c *principalChange) print(token *wire.CreatedToken) error {
 		v.AddField("context file", result.ContextFile)
 		v.AddField("token", token.ID+", valid until "+output.Time(token.ExpiresAt))
 		addContextFile(c.s, v.Summary, token)
-		v.Summary.ReplaceNext(firstUse(result.ContextFile, usable))
+		v.Summary.ReplaceNext(firstUse(result.ContextFile, c.names))
 	}
 	return c.s.Print(v)
 }
 
-// firstUse returns the command to run on the machine to which a context file was copied.
-func firstUse(path string, names pki.Names) output.Step {
+// firstUse returns the command to run on the machine to which a context file was copied. names is
+// nil if none were granted.
+func firstUse(path string, names *namesChange) output.Step {
 	command := "auth whoami"
-	if hosts := slices.Concat(names.DNS, names.IPs); len(hosts) > 0 {
-		command = "cert issue " + shell.Quote(hosts[0])
+	if names != nil {
+		command = cmp.Or(names.issueCommand(), command)
 	}
 	return output.Step{Label: "Copy the file to its machine, and run", Command: "chancery --context " + shell.Quote("./"+filepath.Base(path)) + " " + command}
 }

@@ -49,12 +49,14 @@ func (n *namesChange) warnings() ([]string, error) {
 		}
 	}
 	var grantee lifecycle.Principal
+	n.requester = pki.Requester{Name: name}
 	for _, role := range roles {
 		grant, err := lifecycle.ParseGrant(role)
 		if err != nil {
 			return nil, err
 		}
 		grantee.Grants = append(grantee.Grants, grant)
+		n.requester.Roles = append(n.requester.Roles, grant.Role)
 	}
 	return slices.Concat(warnings, n.issuerWarnings(&grantee), n.profileWarnings()), nil
 }
@@ -148,6 +150,7 @@ func (n *namesChange) profileWarnings() []string {
 	if err != nil {
 		return []string{failedCheck("whether other principals have these names", err, "chancery profile list --all")}
 	}
+	n.profiles = profiles.Items
 	added := principalnames.All(n.added())
 	owners := map[string][]string{} // by certificate name
 	for _, profile := range profiles.Items {

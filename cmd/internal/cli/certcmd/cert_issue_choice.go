@@ -115,8 +115,12 @@ func chooseProfile(who *caller, issuer string, names pki.Names) (string, error) 
 	case 1:
 		return permitting[0], nil
 	}
+	suggested := permitting[0]
+	if own := principalnames.ProfileName(who.Principal); slices.Contains(permitting, own) {
+		suggested = own // it serves for mutual TLS too
+	}
 	return "", withHint(cmdutil.Usagef("several profiles permit these names: %s", listChoices(permitting)),
-		"choose one with --profile, such as --profile "+shell.Quote(permitting[0]))
+		"choose one with --profile, such as --profile "+shell.Quote(suggested))
 }
 
 // isForTLSServers reports whether a profile's purposes are serverAuth, alone or with clientAuth.

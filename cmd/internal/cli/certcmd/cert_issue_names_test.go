@@ -118,6 +118,7 @@ func TestIssueChoosesIssuerAndProfile(t *testing.T) {
 		{name: "suspended issuer", args: "own.test", node: catalog{issuers: []wire.Issuer{issuerInState("corp", lifecycle.Suspended), issuingCA("lab")}},
 			code: cmdutil.ExitUsage, stderr: "several issuers: corp and lab"},
 		{name: "two profiles", args: "a.test", node: catalog{issuers: corp, profiles: []wire.Profile{own, team}}, code: cmdutil.ExitUsage, stderr: "principal-web and team"},
+		{name: "own profile is suggested", args: "a.test", node: catalog{issuers: corp, profiles: []wire.Profile{team, own}}, code: cmdutil.ExitUsage, stderr: "such as --profile principal-web\n"},
 		{name: "only a root", args: "own.test", node: catalog{issuers: corp[:1]}, code: cmdutil.ExitRefused, stderr: "a root is never the default"},
 		{name: "no role", args: "own.test", node: catalog{issuers: corp, roles: []string{"signer:other"}}, code: cmdutil.ExitRefused, stderr: "principal grant web --role signer:corp\n"},
 		{name: "other purposes", args: "a.test", code: cmdutil.ExitRefused, stderr: "may not request a certificate for a.test", node: catalog{issuers: corp, profiles: []wire.Profile{
