@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
@@ -202,14 +203,7 @@ func keyToCertify(s *cmdutil.Session, file string) (key crypto.Signer, made bool
 
 func keptKey(s *cmdutil.Session, file string) (crypto.Signer, error) {
 	if s.RequestID() == "" && !s.Bool("daemon") {
-		hint := "choose another file, or pass --request-id to retry the request that created this key"
-		if _, err := os.Stat(s.String("out")); err == nil && s.NArg() > 0 {
-			hint = "choose other files with --out and --key-out, or renew the certificate: chancery cert renew " + shell.Quote(s.String("out"))
-			if keyFileBeside(s.String("out")) != file {
-				hint += " --key-file " + shell.Quote(file)
-			}
-		}
-		return nil, &wire.Error{Code: "key_exists", Message: file + " already exists and will not be overwritten; no request was sent", Hint: hint}
+		return nil, &wire.Error{Code: "key_exists", Message: file + " already exists and will not be overwritten; no request was sent", Hint: existingKeyHint(s, file)}
 	}
 	key, err := s.ReadPrivateKey(file)
 	if err != nil {
@@ -219,6 +213,25 @@ func keptKey(s *cmdutil.Session, file string) (crypto.Signer, error) {
 		return nil, cmdutil.Usagef("the key in %s does not match --key-type %s", file, s.String("key-type"))
 	}
 	return key, nil
+}
+
+// existingKeyHint returns what to do instead of overwriting keyFile.
+func existingKeyHint(s *cmdutil.Session, keyFile string) string {
+	out := s.String("out")
+	info, err := os.Stat(out)
+	if err != nil || !info.Mode().IsRegular() || s.NArg() == 0 {
+		return "choose another file, or pass --request-id to retry the request that created this key"
+	}
+	if cert, err := s.ReadCertificate(out, true); err == nil && time.Now().After(cert.NotAfter) {
+		names := pki.Names{DNS: s.Args().Slice()}.Plus(flagNames(s))
+		return out + " has expired and cannot be renewed; use new files: chancery cert issue " +
+			reissueArguments(s, names, s.String("issuer"), s.String("profile"), out)
+	}
+	hint := "choose other files with --out and --key-out, or renew the certificate: chancery cert renew " + shell.Quote(out)
+	if keyFileBeside(out) != keyFile {
+		hint += " --key-file " + shell.Quote(keyFile)
+	}
+	return hint
 }
 
 // unwrittenCertificate reports a certificate that was issued but could not be written to its file.

@@ -108,7 +108,7 @@ func renewCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return r.start(s)
+	return r.addReissueHint(s, r.start(s))
 }
 
 // start renews once or, with --daemon, until the session ends.

@@ -1,0 +1,98 @@
+package certcmd
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// addReissueHint completes the hint "chancery cert issue" for a certificate that has expired or is
+// revoked. With the default files, that command would stop at the existing private key.
+func (r *renewer) addReissueHint(s *cmdutil.Session, refusal error) error {
+	if code := wire.CodeOf(refusal); code != wire.CertificateExpired && code != wire.CertificateRevoked {
+		return refusal
+	}
+	hint := cmdutil.DescribeError(refusal).Hint
+	cert, err := r.load()
+	if err != nil || !strings.HasSuffix(hint, cert.issueCommand) {
+		return refusal
+	}
+	var issuer, profile string
+	if record := lookUpRecord(s.Ctx, s.Conn, cert.x509); record != nil {
+		issuer, profile = record.Issuer, record.Profile
+	}
+	return withHint(refusal, hint+" "+reissueArguments(s, pki.CertificateNames(cert.x509), issuer, profile, r.file))
+}
+
+// lookUpRecord returns the cluster's record of a certificate for a hint, or nil if it cannot be read.
+func lookUpRecord(ctx context.Context, c *client.Client, cert *x509.Certificate) *wire.Certificate {
+	serial, ok := lifecycle.SerialOf(cert.SerialNumber.Bytes())
+	if !ok {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, renewalInfoTimeout)
+	defer cancel()
+	record, err := c.Certificate(ctx, serial.String())
+	if err != nil {
+		return nil
+	}
+	return record
+}
+
+// reissueArguments returns the arguments with which cert issue writes a certificate and a key to new
+// files beside the old certificate. issuer and profile may be empty.
+func reissueArguments(s *cmdutil.Session, names pki.Names, issuer, profile, old string) string {
+	var arguments []string
+	add := func(flag string, values ...string) {
+		for _, value := range values {
+			if value != "" {
+				arguments = append(arguments, flag, shell.Quote(value))
+			}
+		}
+	}
+	for _, host := range slices.Concat(names.DNS, names.IPs) {
+		arguments = append(arguments, shell.Quote(host))
+	}
+	add("--uri", names.URIs...)
+	add("--email", names.Emails...)
+	add("--upn", names.UPNs...)
+	add("--issuer", issuer)
+	add("--profile", profile)
+	if cmdutil.IsPKCS12(old) {
+		add("--out", unusedStem(old)+filepath.Ext(old))
+		add("--password-file", s.String("password-file"))
+	} else {
+		stem := unusedStem(old)
+		add("--out", stem+".pem")
+		add("--key-out", stem+".key")
+	}
+	add("--context", s.String("context"))
+	return strings.Join(arguments, " ")
+}
+
+// unusedStem returns web-2 for web.pem, or the next number that no certificate or key file has.
+func unusedStem(file string) string {
+	extension := filepath.Ext(file)
+	for n := 2; ; n++ {
+		stem := fmt.Sprintf("%s-%d", strings.TrimSuffix(file, extension), n)
+		if !exists(stem+extension) && !exists(stem+".pem") && !exists(stem+".key") {
+			return stem
+		}
+	}
+}
+
+func exists(file string) bool {
+	_, err := os.Lstat(file)
+	return err == nil
+}
