@@ -1,6 +1,7 @@
 package certcmd
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -67,7 +68,12 @@ func completeSSHRequest(s *cmdutil.Session, ca string, in *wire.SignSSH) (string
 
 // chooseSSHCA returns the only SSH CA that the caller may use.
 func chooseSSHCA(who *caller) (string, error) {
-	keys, err := cmdutil.ListAll(who.s, (*client.Client).Keys, client.Query(wire.QueryPurpose, string(lifecycle.ForSSH)))
+	list := func(c *client.Client, ctx context.Context, o ...client.Option) (wire.List[wire.KeySummary], error) {
+		page, err := c.Keys(ctx, o...)
+		page.Warnings = nil // a key that the caller's roles hide is no choice anyway
+		return page, err
+	}
+	keys, err := cmdutil.ListAll(who.s, list, client.Query(wire.QueryPurpose, string(lifecycle.ForSSH)))
 	if err != nil {
 		return "", err
 	}
