@@ -247,3 +247,18 @@ func TestSSHSignDefaults(t *testing.T) {
 		})
 	}
 }
+
+func TestIssueRefusesPlan(t *testing.T) {
+	for line, want := range map[string]int{
+		"cert issue a.test": cmdutil.ExitUsage,
+		"cert sign a.csr":   cmdutil.ExitUsage,
+		"cert issue --issuer corp --dns a.test --out a.pem --key-out a.key": cmdutil.ExitRefused,
+	} {
+		t.Chdir(t.TempDir())
+		got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) { clitest.RespondError(wire.Invalid)(w) }, line+" --plan")
+		explained := strings.Contains(got.Stderr, "does not support --plan")
+		if files := filesIn(t, "."); got.Code != want || explained != (want == cmdutil.ExitUsage) || len(files) > 0 {
+			t.Errorf("%s: got %+v and the files %q, want exit %d and no file", line, got, files, want)
+		}
+	}
+}

@@ -81,6 +81,9 @@ func newCmdCertIssue() *cmdutil.Command {
 // removes the key only if the cluster has refused for good. If the outcome is unknown, the
 // file is needed to repeat the request: the same key and request id give the same request.
 func issueCert(s *cmdutil.Session) error {
+	if err := refusePlan(s); err != nil {
+		return err
+	}
 	names, err := namesAndFiles(s)
 	if err != nil {
 		return err
@@ -272,6 +275,9 @@ func newCmdCertSign() *cmdutil.Command {
 }
 
 func signCSR(s *cmdutil.Session) error {
+	if err := refusePlan(s); err != nil {
+		return err
+	}
 	file, err := requestFile(s)
 	if err != nil {
 		return err
@@ -296,6 +302,16 @@ func signCSR(s *cmdutil.Session) error {
 		return err
 	}
 	return order(s, flagNames(s), csr, ttl, cmp.Or(s.RequestID(), client.NewRequestID()), outputFile{name: s.String("out")})
+}
+
+// refusePlan refuses --plan for cert issue NAME and cert sign FILE. Without an argument, the node
+// refuses it, and scripts may rely on that exit code.
+func refusePlan(s *cmdutil.Session) error {
+	if !s.Bool("plan") || s.NArg() == 0 {
+		return nil
+	}
+	return withHint(cmdutil.Usagef("issuing a certificate does not support --plan; nothing was changed"),
+		"run the command without --plan, or see which names a profile permits: chancery profile show PROFILE")
 }
 
 func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
