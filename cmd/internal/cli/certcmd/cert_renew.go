@@ -290,7 +290,10 @@ func successor(s *cmdutil.Session, ctx context.Context, cert *x509.Certificate, 
 	issued, err := sendRenewal(s, ctx, c, cert, in, id)
 	if refused, ok := errors.AsType[*wire.Error](err); ok && in.DiscardsKey && refused.MayNeedNewerServer() {
 		in.DiscardsKey = false // older nodes reject the field
-		return sendRenewal(s, ctx, c, cert, in, id)
+		issued, err = sendRenewal(s, ctx, c, cert, in, id)
+	}
+	if wire.CodeOf(err) == wire.ProfileNotFound {
+		return nil, explainMissingProfile(ctx, c, cert, err)
 	}
 	return issued, err
 }

@@ -40,6 +40,9 @@ func keyFileBeside(certFile string) string {
 
 func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFiles, err error) {
 	if keyFile == "" && !cmdutil.IsPKCS12(in) {
+		if _, err := os.Stat(in); in != "-" && errors.Is(err, fs.ErrNotExist) {
+			return f, missingCertificateFile(in)
+		}
 		return f, cmdutil.Usagef("chancery cert renew requires --key-file FILE, unless the certificate is in a .p12 or .pfx file")
 	}
 	if err := requirePEMNames(s, "root-out"); err != nil {

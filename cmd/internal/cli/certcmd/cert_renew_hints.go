@@ -12,6 +12,8 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/principalnames"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -33,6 +35,43 @@ func (r *renewer) addReissueHint(s *cmdutil.Session, refusal error) error {
 		issuer, profile = record.Issuer, record.Profile
 	}
 	return withHint(refusal, hint+" "+reissueArguments(s, pki.CertificateNames(cert.x509), issuer, profile, r.file))
+}
+
+// explainMissingProfile explains a renewal whose profile is gone. principal ungrant deletes a
+// principal's profile with its last name.
+func explainMissingProfile(ctx context.Context, c *client.Client, cert *x509.Certificate, refusal error) error {
+	names := pki.CertificateNames(cert)
+	var flags strings.Builder
+	for _, name := range splitNames(names) {
+		if name.flag == "" {
+			return refusal // principal grant cannot have permitted it
+		}
+		flags.WriteString(" " + name.flag + " " + shell.Quote(name.text))
+	}
+	record := lookUpRecord(ctx, c, cert)
+	switch {
+	case names.Empty():
+		return refusal
+	case record == nil: // renewal needs no token, but this read does
+		return withHint(refusal, cmdutil.DescribeError(refusal).Hint+
+			"\nif the names are no longer granted, an admin can grant them again: chancery principal grant PRINCIPAL"+flags.String())
+	case record.Profile != principalnames.ProfileName(record.Requester):
+		return refusal
+	}
+	all := flattenNames(names)
+	return &cmdutil.Error{Cause: refusal, ErrorInfo: cmdutil.ErrorInfo{
+		Message: fmt.Sprintf("%s %s no longer granted to %s", output.List(all), output.Plural(len(all), "is", "are"), record.Requester),
+		Hint:    "an admin can permit it again: chancery principal grant " + shell.Quote(record.Requester) + flags.String(),
+	}}
+}
+
+// missingCertificateFile is a usage error, like the missing --key-file that it explains.
+func missingCertificateFile(file string) error {
+	hint := "check the name, or get a first certificate: chancery cert issue NAME"
+	if pem := strings.TrimSuffix(file, filepath.Ext(file)) + ".pem"; exists(pem) {
+		hint = "chancery cert renew " + shell.Quote(pem)
+	}
+	return withHint(cmdutil.Usagef("%s does not exist", file), hint)
 }
 
 // lookUpRecord returns the cluster's record of a certificate for a hint, or nil if it cannot be read.

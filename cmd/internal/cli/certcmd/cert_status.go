@@ -80,7 +80,7 @@ func certStatus(s *cmdutil.Session) error {
 		answer.Deadline = cmp.Or(deadline, answer.Deadline)
 	}
 	status := answer.Deadline.Status(answer.Status)
-	if err := s.Print(certStatusView(answer)); err != nil || answer.Good() && status == wire.Good {
+	if err := s.Print(certStatusView(s, answer)); err != nil || answer.Good() && status == wire.Good {
 		return err
 	}
 	return cmdutil.CheckFailedf("certificate %s is %s", answer.Serial, status)
@@ -120,7 +120,7 @@ type verifiedCertificate struct {
 	Verified bool `json:"verified"`
 }
 
-func certStatusView(a *client.CertificateStatus) output.View {
+func certStatusView(s *cmdutil.Session, a *client.CertificateStatus) output.View {
 	v := output.View{Value: verifiedCertificate{a, true}, Names: []string{a.Serial}}
 	v.AddField("serial", a.Serial)
 	v.AddField("status", a.Deadline.Status(a.Status))
@@ -136,7 +136,11 @@ func certStatusView(a *client.CertificateStatus) output.View {
 	}
 	v.AddField("signature", fmt.Sprintf("verified, by %s of cluster %s", a.Node, a.Cluster))
 	v.AddField("as of", fmt.Sprintf("%s (%s), entry %d of epoch %d", output.OrDash(a.AsOf.String()), a.Freshness, a.Position.Index, a.Position.Epoch))
-	v.AddField("expires", a.ExpiresAt.String())
+	label := "expires"
+	if s.IsText() {
+		label = "response expires" // and not the certificate
+	}
+	v.AddField(label, a.ExpiresAt.String())
 	return v
 }
 
