@@ -166,8 +166,11 @@ func contextInUse(all config.Contexts) (name, warning string) {
 
 func newCmdContextList() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "list",
-		Summary:  "list contexts and mark the one in use with *",
+		Name:    "list",
+		Summary: "list contexts and mark the default with *",
+		Description: `
+			On a terminal, the star marks the context in use instead. That is another one, or none,
+			if the environment overrides the default.`,
 		Examples: []string{"chancery context list"},
 		Run:      listContexts,
 	}
@@ -192,7 +195,10 @@ func listContexts(s *cmdutil.Session) error {
 		Current  string            `json:"current"`
 		Contexts map[string]listed `json:"contexts"`
 	}{all.Current, contexts}}
-	used, _ := contextInUse(all)
+	used := all.Current // scripts rely on the star for the default
+	if s.IsText() {
+		used, _ = contextInUse(all)
+	}
 	for _, name := range output.SortedKeys(all.Contexts) {
 		p, star := all.Contexts[name], ""
 		if name == used {
