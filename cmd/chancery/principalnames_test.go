@@ -8,3 +8,8 @@ import "testing"
 func TestPrincipalNames(t *testing.T) {
 	liveStories(t, "testdata/principalnames", "--nodes", "1")
 }
+
+// TestNameHints has its own cluster, because the approval rules of TestPrincipalNames would block it.
+func TestNameHints(t *testing.T) {
+	liveStories(t, "testdata/namehints", "--nodes", "1")
+}

@@ -2,11 +2,20 @@ package certcmd_test
 
 import (
 	"bytes"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"io"
+	"math/big"
 	"net/http"
+	"os"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/cmd/internal/cli/certcmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -48,5 +57,42 @@ func TestNewKeyOmitsDiscardsKeyOnlyForOlderNode(t *testing.T) {
 				t.Errorf("requests with the field: %v; key replaced: %t; %+v", hadField, replaced, got)
 			}
 		})
+	}
+}
+
+func TestHintsForExpiredCertificate(t *testing.T) {
+	t.Chdir(t.TempDir())
+	key, err := certcmd.NewKey(pki.KeyP256)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"a.test"}, NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: time.Now().Add(-time.Hour)}
+	certDER, err := x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file, block := range map[string]*pem.Block{"a.test.key": {Type: "PRIVATE KEY", Bytes: keyDER}, "a.test.pem": {Type: "CERTIFICATE", Bytes: certDER}} {
+		if err := os.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	refuse := func(w http.ResponseWriter, _ *http.Request) {
+		refusal := wire.Errorf(wire.CertificateExpired, "expired").WithHint("chancery cert issue")
+		w.WriteHeader(refusal.HTTPStatus())
+		clitest.Respond(w, refusal)
+	}
+	const issue, newFiles = "cert issue a.test --issuer corp --profile web", " --out a.test-2.pem --key-out a.test-2.key"
+	for line, want := range map[string]string{
+		"cert renew a.test.pem":          "cert issue a.test" + newFiles,
+		"cert renew a.test.pem --daemon": "cert issue a.test" + newFiles,
+		issue:                            issue + newFiles,
+	} {
+		if got := clitest.Run(t, refuse, line); got.Code != cmdutil.ExitRefused || !strings.Contains(got.Stderr, "chancery "+want+"\n") {
+			t.Errorf("%s: got %+v, want the hint %q", line, got, want)
+		}
 	}
 }
