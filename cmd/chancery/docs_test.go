@@ -20,7 +20,21 @@ import (
 	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 )
 
-// TestPages runs the commands of the README and the manual (see parseSteps), except for the pages
+// TestReadme runs the README on a cluster like that of make dev, whose only CA is the default.
+func TestReadme(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("../../" + readmePage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps, err := parseSteps(string(text))
+	if err != nil || len(steps) == 0 {
+		t.Fatalf("%d steps: %v", len(steps), err)
+	}
+	runPage(t, readmePage, steps, startSignedCluster(t, "--demo"))
+}
+
+// TestPages runs the commands of the manual (see parseSteps), except for the pages
 // that need an ACME client, Python or a JDK. To run one page: go test -run TestPages/pki.md.
 func TestPages(t *testing.T) {
 	runPages(t, func(page string) bool { return !needsClients(page) })
@@ -77,8 +91,7 @@ func manualPages(t *testing.T) []string {
 // share one, and must use distinct names for what they create.
 func runPages(t *testing.T, include func(page string) bool) {
 	t.Parallel()
-	parent := t
-	var shared []string // started by the first page that needs it
+	cluster := startSignedCluster(t)
 	for _, path := range manualPages(t) {
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -90,22 +103,16 @@ func runPages(t *testing.T, include func(page string) bool) {
 		}
 		name := filepath.Base(path)
 		runbook := filepath.Base(filepath.Dir(path)) == "operations" // see TestRunbooks
-		hasOwnTest := name == caMigrationPage || name == publishingPage || name == estPage
+		hasOwnTest := name == readmePage || name == caMigrationPage || name == publishingPage || name == estPage
 		if len(steps) == 0 || runbook || hasOwnTest || !include(name) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			switch name {
-			case "README.md": // it needs the only CA
-				runPage(t, name, steps, startSignedCluster(t, "--demo"))
-			case "approvals.md", "notifications.md": // their rules would block the other pages
-				runPage(t, name, steps, startSignedCluster(t, "--nodes", "1"))
-			default:
-				if shared == nil {
-					shared = startSignedCluster(parent)
-				}
-				runPage(t, name, steps, shared)
+			env := cluster
+			if name == "approvals.md" || name == "notifications.md" { // their rules would block the other pages
+				env = startSignedCluster(t, "--nodes", "1")
 			}
+			runPage(t, name, steps, env)
 		})
 	}
 }
@@ -117,6 +124,9 @@ func startSignedCluster(t *testing.T, flags ...string) []string {
 	runPage(t, "setup", []step{{command: "chancery cluster set signed_changes=required"}}, env)
 	return append(env, "CHANCERY_TIMEOUT=3m") // some pages generate RSA keys, which takes a random time
 }
+
+// readmePage is run by TestReadme.
+const readmePage = "README.md"
 
 // caMigrationPage is run by TestCAMigration.
 const caMigrationPage = "ca-migration.md"
