@@ -133,10 +133,11 @@ func listCerts(s *cmdutil.Session) error {
 		return err
 	}
 	list, hidden := (*client.Client).Certificates, 0
+	forPeople := s.IsText() || (s.Format == output.FormatTable && cmdutil.IsTerminal(s.Out))
 	switch {
 	case s.Bool("leaf"):
 		list = cmdutil.Matching(s, list, func(c wire.Certificate) bool { return !c.CA && !isClusterCert(&c) })
-	case s.IsText() && s.String("profile") == "": // scripts get every row
+	case forPeople && s.String("profile") == "": // scripts get every row
 		list = cmdutil.Matching(s, list, func(c wire.Certificate) bool {
 			if isClusterCert(&c) {
 				hidden++
