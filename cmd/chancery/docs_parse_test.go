@@ -31,6 +31,7 @@ var (
 //
 // In a console block, "$ " starts a command, which continues after a trailing backslash or pipe and
 // through a here-document. The other lines are its output. Blocks in other languages are not run.
+// If the output starts with a check mark, the command prints what it would on a terminal.
 // Three comments control the test:
 //
 //	<!-- test: COMMAND -->  runs a hidden command, which must succeed; it may span lines

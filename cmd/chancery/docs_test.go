@@ -233,7 +233,11 @@ func (p *pageRun) startShell(t *testing.T) {
 func (p *pageRun) run(t *testing.T, s step) {
 	t.Helper()
 	replacer := strings.NewReplacer(p.replace...)
-	code, out, err := p.exec(replacer.Replace(s.command), s.hidden)
+	command := replacer.Replace(s.command)
+	if len(s.shown) > 0 && strings.HasPrefix(s.shown[0], "✓ ") {
+		command = "CHANCERY_OUTPUT=text LC_ALL=C.UTF-8 " + command
+	}
+	code, out, err := p.exec(command, s.hidden)
 	var shown []string
 	for _, line := range s.shown {
 		shown = append(shown, replacer.Replace(line))
