@@ -100,6 +100,9 @@ func (s *Session) hold(on *output.Terminal, next *output.Summary) error {
 		err = s.text.heldOn.Print(output.View{Summary: s.text.held})
 		s.text.held = nil
 	}
+	if s.IsText() {
+		err = errors.Join(err, s.text.stdout.PrintOmitted())
+	}
 	s.text.summarized = s.text.summarized || next != nil
 	if next != nil && s.longRunning {
 		return errors.Join(err, on.Print(output.View{Summary: next}))

@@ -20,6 +20,7 @@ type Terminal struct {
 	color   bool
 	unicode bool
 	now     func() time.Time
+	omitted []string // the headings that the last table had no room for
 }
 
 const (

@@ -1,6 +1,7 @@
 package output
 
 import (
+	"io"
 	"slices"
 	"strings"
 )
@@ -162,11 +163,22 @@ func (t *Terminal) writeTable(b *strings.Builder, v View) {
 		}
 		t.writeFields(b, indent, fields)
 	}
-	if len(l.hidden) > 0 {
-		for _, line := range wrap("Add -o wide to see "+List(l.hidden)+".", t.room(0)) {
-			b.WriteString(t.paint(faint, line) + "\n")
-		}
+	t.omitted = l.hidden
+}
+
+// PrintOmitted lists the columns that the last table omitted. Call it after the notes about that
+// table, which matter more.
+func (t *Terminal) PrintOmitted() error {
+	if len(t.omitted) == 0 {
+		return nil
 	}
+	var b strings.Builder
+	for _, line := range wrap("Add -o wide to see "+List(t.omitted)+".", t.room(0)) {
+		b.WriteString(t.paint(faint, line) + "\n")
+	}
+	t.omitted = nil
+	_, err := io.WriteString(t.w, b.String())
+	return err
 }
 
 func (t *Terminal) writeRow(b *strings.Builder, columns []*column, cells []string, styleOf func(*column, string) style) {

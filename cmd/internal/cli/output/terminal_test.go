@@ -19,6 +19,9 @@ func render(t rapid.TB, terminal Terminal, v View) string {
 	if err := terminal.Print(v); err != nil {
 		t.Fatal(err)
 	}
+	if err := terminal.PrintOmitted(); err != nil {
+		t.Fatal(err)
+	}
 	return b.String()
 }
 

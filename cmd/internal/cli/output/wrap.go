@@ -18,7 +18,7 @@ var commandEnders = strings.Fields(`again and does first for if instead is lets 
 // Any other first word may be a name, whose letter case matters.
 var sentenceOpeners = strings.Fields(`a add after all also an another any ask assume at based before by cannot certificate
 	certificates check connect consumer could create each every exporting for from if increase invalid issuer it its key keys later log make
-	more no node nobody none not nothing once one only pass principal profile proposal retry run see set showing signed skipped some
+	more no node nobody none nothing once one only pass principal profile proposal retry run see set showing signed skipped some
 	specify start stopped the there these they this timed to try unexpected unknown until use verifiers version wait waiting when
 	with without you your`)
 
