@@ -80,7 +80,7 @@ func certStatus(s *cmdutil.Session) error {
 		answer.Deadline = cmp.Or(deadline, answer.Deadline)
 	}
 	status := answer.Deadline.Status(answer.Status)
-	if err := s.Print(certStatusView(s, answer)); err != nil || answer.Good() && status == wire.Good {
+	if err := s.Print(certStatusView(s, answer)); err != nil || (answer.Good() && status == wire.Good) {
 		return err
 	}
 	return cmdutil.CheckFailedf("certificate %s is %s", answer.Serial, status)
