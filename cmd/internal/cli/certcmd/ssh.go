@@ -32,12 +32,12 @@ func NewCmdSSH() *cmdutil.Command {
 func newCmdSSHSign() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "sign",
-		Args:    "[KEY] [FILE]",
+		Args:    "KEY [FILE]",
 		Summary: "issue an SSH user or host certificate",
 		Description: `
 			The command certifies the public key in FILE, and writes the certificate next to it, where
-			ssh finds it. KEY is the SSH CA, and defaults to the only one that you may use. With
-			--public-key instead of FILE, you must specify KEY, and --login or --host.
+			ssh finds it. KEY is the SSH CA. If you may use only one, you can omit KEY and pass just the
+			FILE. With --public-key instead of FILE, you must specify KEY, and --login or --host.
 
 			By default, the certificate is for the Unix account with your Chancery user name, which the
 			default profile always permits. Admins and operators may pass any account to --login. For

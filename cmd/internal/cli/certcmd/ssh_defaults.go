@@ -19,14 +19,10 @@ import (
 func sshArguments(s *cmdutil.Session) (ca, file string, err error) {
 	const seeHelp = "see chancery ssh sign --help"
 	switch {
-	case s.IsSet("public-key") && s.NArg() == 0:
-		return "", "", cmdutil.Usagef("chancery ssh sign requires KEY")
 	case s.IsSet("public-key") && s.NArg() > 1:
 		return "", "", cmdutil.Usagef("unexpected argument %q for chancery ssh sign: --public-key specifies the file", s.Arg(1))
 	case s.IsSet("public-key"):
 		return s.Arg(0), s.String("public-key"), nil
-	case s.NArg() == 0:
-		return "", "", withHint(cmdutil.Usagef("chancery ssh sign requires the FILE of a public key"), seeHelp)
 	case s.NArg() > 1:
 		return s.Arg(0), s.Arg(1), nil
 	case !looksLikeFile(s.Arg(0)):
