@@ -150,6 +150,7 @@ func nodesWithoutCopy(v *state.View, ver *lifecycle.Version) (names []string) {
 			names = append(names, n.Name)
 		}
 	}
+	slices.Sort(names)
 	return names
 }
 
