@@ -73,6 +73,9 @@ func TestForwardedToASilentLeader(t *testing.T) {
 		_, _ = io.Copy(io.Discard, r.Body) // net/http notices only then that the caller is gone
 		close(came)
 		<-r.Context().Done()
+		// Returning would send an empty 200. The follower can still receive that, because its TLS
+		// close_notify alert cancels this request before its socket is closed.
+		panic(http.ErrAbortHandler)
 	}))
 	defer silent.Close()
 	_, follower := twoNodes(t)
