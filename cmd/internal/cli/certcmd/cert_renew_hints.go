@@ -30,11 +30,16 @@ func (r *renewer) addReissueHint(s *cmdutil.Session, refusal error) error {
 	if err != nil || !strings.HasSuffix(hint, cert.issueCommand) {
 		return refusal
 	}
+	// The file may come from anyone, and cert issue would read a name such as --exec=COMMAND as a flag.
+	names, err := pki.CertificateNames(cert.x509).Normalize()
+	if err != nil {
+		return refusal
+	}
 	var issuer, profile string
 	if record := lookUpRecord(s.Ctx, s.Conn, cert.x509); record != nil {
 		issuer, profile = record.Issuer, record.Profile
 	}
-	return withHint(refusal, hint+" "+reissueArguments(s, pki.CertificateNames(cert.x509), issuer, profile, r.file))
+	return withHint(refusal, hint+" "+reissueArguments(s, names, issuer, profile, r.file))
 }
 
 // explainMissingProfile explains a renewal whose profile is gone. principal ungrant deletes a

@@ -60,7 +60,9 @@ func TestNewKeyOmitsDiscardsKeyOnlyForOlderNode(t *testing.T) {
 	}
 }
 
-func TestHintsForExpiredCertificate(t *testing.T) {
+// writeExpiredCertificate writes a.test.pem and a.test.key into a new working directory.
+func writeExpiredCertificate(t *testing.T, names ...string) {
+	t.Helper()
 	t.Chdir(t.TempDir())
 	key, err := certcmd.NewKey(pki.KeyP256)
 	if err != nil {
@@ -70,7 +72,7 @@ func TestHintsForExpiredCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"a.test"}, NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: time.Now().Add(-time.Hour)}
+	cert := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: names, NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: time.Now().Add(-time.Hour)}
 	certDER, err := x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
@@ -80,18 +82,33 @@ func TestHintsForExpiredCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	refuse := func(w http.ResponseWriter, _ *http.Request) {
-		refusal := wire.Errorf(wire.CertificateExpired, "expired").WithHint("chancery cert issue")
-		w.WriteHeader(refusal.HTTPStatus())
-		clitest.Respond(w, refusal)
+}
+
+func refuseAsExpired(w http.ResponseWriter, _ *http.Request) {
+	refusal := wire.Errorf(wire.CertificateExpired, "expired").WithHint("chancery cert issue")
+	w.WriteHeader(refusal.HTTPStatus())
+	clitest.Respond(w, refusal)
+}
+
+func TestHintOmitsNamesThatLookLikeFlags(t *testing.T) {
+	writeExpiredCertificate(t, "a.test", "--exec=false")
+	for _, line := range []string{"cert renew a.test.pem", "cert renew a.test.pem --daemon"} {
+		got := clitest.Run(t, refuseAsExpired, line)
+		if got.Code != cmdutil.ExitRefused || !strings.Contains(got.Stderr, "chancery cert issue\n") || strings.Contains(got.Stderr, "--exec") {
+			t.Errorf("%s: got %+v, want a hint without names", line, got)
+		}
 	}
+}
+
+func TestHintsForExpiredCertificate(t *testing.T) {
+	writeExpiredCertificate(t, "a.test")
 	const issue, newFiles = "cert issue a.test --issuer corp --profile web", " --out a.test-2.pem --key-out a.test-2.key"
 	for line, want := range map[string]string{
 		"cert renew a.test.pem":          "cert issue a.test" + newFiles,
 		"cert renew a.test.pem --daemon": "cert issue a.test" + newFiles,
 		issue:                            issue + newFiles,
 	} {
-		if got := clitest.Run(t, refuse, line); got.Code != cmdutil.ExitRefused || !strings.Contains(got.Stderr, "chancery "+want+"\n") {
+		if got := clitest.Run(t, refuseAsExpired, line); got.Code != cmdutil.ExitRefused || !strings.Contains(got.Stderr, "chancery "+want+"\n") {
 			t.Errorf("%s: got %+v, want the hint %q", line, got, want)
 		}
 	}
