@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/principalnames"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -43,6 +44,21 @@ func TestNamesDoNotBlockReplace(t *testing.T) {
 		}, "principal add web --replace"+c.flags)
 		if got.Code != 0 || !replaced || !strings.Contains(got.Stdout, c.want) {
 			t.Errorf("%s: replaced is %t, and the result is %+v; want the warning %q", c.name, replaced, got, c.want)
+		}
+	}
+}
+
+func TestPendingReplaceWarnsAboutKeptNames(t *testing.T) {
+	for _, format := range []string{"table", "text", "json"} {
+		got := clitest.Run(t, func(w http.ResponseWriter, r *http.Request) {
+			if name := principalnames.ProfileName("web"); strings.Contains(r.URL.Path, name) {
+				clitest.Respond(w, wire.Profile{Name: name, Terms: principalnames.Terms("web", pki.Names{DNS: []string{"web.test"}})})
+				return
+			}
+			clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Status: wire.PendingApproval, Needs: 1})
+		}, "principal add web --replace --request-id "+clitest.RequestID+" -o "+format)
+		if got.Code != cmdutil.ExitPending || strings.Count(got.Stdout+got.Stderr, "keeps its certificate names") != 1 {
+			t.Errorf("%s: got %+v, want a pending change with one warning about its names", format, got)
 		}
 	}
 }

@@ -25,10 +25,18 @@ func RunFenced(s *cmdutil.Session, do cmdutil.Request[*wire.Operation], o ...cli
 func RunWithWarnings(s *cmdutil.Session, do cmdutil.Request[*wire.Operation], warnings []string, o ...client.Option) error {
 	level := s.String("wait")
 	op, err := cmdutil.Call(s, do, append(WaitOptions(s, level), o...)...)
-	return FinishWith(s, func(op *wire.Operation) error {
-		op.Warnings = append(op.Warnings, warnings...)
+	err = FinishWith(s, func(op *wire.Operation) error {
+		op.Warnings = cmdutil.MergeWarnings(op.Warnings, warnings)
 		return Print(s, op)
 	}, op, err, level)
+	if err == nil {
+		return nil
+	}
+	// With -o json, an unfinished operation is printed only as a part of the error.
+	if unfinished := cmdutil.DescribeError(err).Operation; unfinished != nil {
+		unfinished.Warnings = cmdutil.MergeWarnings(unfinished.Warnings, warnings)
+	}
+	return err
 }
 
 // RunAndWait sends a change and waits for the level in --wait.
