@@ -19,11 +19,11 @@ func PrintTextError(t *output.Terminal, err error, advice []string) int {
 	if e.Exit == ExitPending || e.Code == "wait_timed_out" {
 		m.Status = output.Waiting
 	}
-	switch {
-	case strings.HasPrefix(e.Hint, "chancery "):
-		m.Details = append(m.Details, "Next: "+e.Hint)
-	case e.Hint != "":
+	if e.Hint != "" {
 		m.Details = strings.Split(e.Hint, "\n")
+	}
+	if strings.HasPrefix(e.Hint, "chancery ") {
+		m.Details[0] = "Next: " + m.Details[0]
 	}
 	uncertain := e.Exit == ExitUnknown || m.Status == output.Waiting
 	if uncertain && e.RequestID != "" && !strings.Contains(e.Message+e.Hint, e.RequestID) {

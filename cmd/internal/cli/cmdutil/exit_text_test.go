@@ -1,6 +1,21 @@
 package cmdutil
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func TestTextErrorKeepsLinesOfHint(t *testing.T) {
+	var out strings.Builder
+	err := wire.Errorf(wire.Denied, "denied").WithHint("chancery auth whoami\nto finish, run: chancery status")
+	PrintTextError(output.NewTerminal(&out), err, nil)
+	if want := "Next: chancery auth whoami\n"; !strings.Contains(out.String(), want) || !strings.Contains(out.String(), "run: chancery status\n") {
+		t.Errorf("got %q, want each command of the hint on a line of its own", out.String())
+	}
+}
 
 func TestMergeAttempts(t *testing.T) {
 	got := mergeAttempts([]string{
