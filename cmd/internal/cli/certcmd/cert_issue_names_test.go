@@ -252,6 +252,7 @@ func TestIssueRefusesPlan(t *testing.T) {
 	for line, want := range map[string]int{
 		"cert issue a.test": cmdutil.ExitUsage,
 		"cert sign a.csr":   cmdutil.ExitUsage,
+		"ssh sign a.pub":    cmdutil.ExitUsage,
 		"cert issue --issuer corp --dns a.test --out a.pem --key-out a.key": cmdutil.ExitRefused,
 	} {
 		t.Chdir(t.TempDir())

@@ -81,7 +81,7 @@ func newCmdCertIssue() *cmdutil.Command {
 // removes the key only if the cluster has refused for good. If the outcome is unknown, the
 // file is needed to repeat the request: the same key and request id give the same request.
 func issueCert(s *cmdutil.Session) error {
-	if err := refusePlan(s); err != nil {
+	if err := refusePlan(s, s.NArg() > 0); err != nil {
 		return err
 	}
 	names, err := namesAndFiles(s)
@@ -275,7 +275,7 @@ func newCmdCertSign() *cmdutil.Command {
 }
 
 func signCSR(s *cmdutil.Session) error {
-	if err := refusePlan(s); err != nil {
+	if err := refusePlan(s, s.NArg() > 0); err != nil {
 		return err
 	}
 	file, err := requestFile(s)
@@ -304,10 +304,10 @@ func signCSR(s *cmdutil.Session) error {
 	return order(s, flagNames(s), csr, ttl, cmp.Or(s.RequestID(), client.NewRequestID()), outputFile{name: s.String("out")})
 }
 
-// refusePlan refuses --plan for cert issue NAME and cert sign FILE. Without an argument, the node
-// refuses it, and scripts may rely on that exit code.
-func refusePlan(s *cmdutil.Session) error {
-	if !s.Bool("plan") || s.NArg() == 0 {
+// refusePlan refuses --plan for the short forms cert issue NAME, cert sign FILE and ssh sign FILE.
+// For the forms with flags, the node refuses it, and scripts may rely on that exit code.
+func refusePlan(s *cmdutil.Session, shortForm bool) error {
+	if !s.Bool("plan") || !shortForm {
 		return nil
 	}
 	return withHint(cmdutil.Usagef("issuing a certificate does not support --plan; nothing was changed"),

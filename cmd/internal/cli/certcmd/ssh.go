@@ -72,6 +72,9 @@ func newCmdSSHSign() *cmdutil.Command {
 }
 
 func signSSH(s *cmdutil.Session) error {
+	if err := refusePlan(s, !s.IsSet("public-key")); err != nil {
+		return err
+	}
 	in := wire.SignSSH{Logins: s.StringSlice("login"), Hosts: s.StringSlice("host"), Profile: s.String("profile")}
 	ca, file, err := sshArguments(s)
 	switch hasNames := len(in.Logins)+len(in.Hosts) > 0; {
