@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -93,6 +95,54 @@ func (s CAScope) Unlimited() (kinds []string) {
 
 // PermitsDNS reports whether the name constraints allow a DNS name.
 func (s CAScope) PermitsDNS(name string) bool { return permitsDNS(&s.Names, name) }
+
+// Permits reports whether the name constraints allow all DNS names, IP addresses and URIs of names,
+// which must be normalized.
+func (s CAScope) Permits(names Names) bool {
+	for _, name := range names.DNS {
+		if !s.PermitsDNS(name) {
+			return false
+		}
+	}
+	for _, ip := range names.IPs {
+		if !s.permitsIP(ip) {
+			return false
+		}
+	}
+	for _, uri := range names.URIs {
+		if !s.permitsURI(uri) {
+			return false
+		}
+	}
+	return true
+}
+
+func (s CAScope) permitsIP(ip string) bool {
+	addr, err := netip.ParseAddr(ip)
+	if err != nil {
+		return false
+	}
+	single := netip.PrefixFrom(addr, addr.BitLen()).String()
+	return satisfies(s.Names.PermittedIPs, s.Names.ExcludedIPs, func(constraint string) bool { return coversRange(constraint, single) })
+}
+
+func (s CAScope) permitsURI(uri string) bool {
+	if len(s.Names.PermittedURIs)+len(s.Names.ExcludedURIs) == 0 {
+		return true
+	}
+	parsed, err := url.Parse(uri)
+	if err != nil {
+		return false
+	}
+	host := strings.ToLower(parsed.Hostname())
+	return isDomainName(host) &&
+		satisfies(s.Names.PermittedURIs, s.Names.ExcludedURIs, func(constraint string) bool { return coversHost(strings.ToLower(constraint), host) })
+}
+
+// satisfies reports whether a name meets the constraints for its kind. covers compares the name with one of them.
+func satisfies(permitted, excluded []string, covers func(constraint string) bool) bool {
+	return (len(permitted) == 0 || slices.ContainsFunc(permitted, covers)) && !slices.ContainsFunc(excluded, covers)
+}
 
 func scopeKinds(n lifecycle.NameConstraints) []constraintKind {
 	return []constraintKind{

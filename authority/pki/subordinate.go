@@ -109,8 +109,7 @@ func exclude(n *lifecycle.NameConstraints, name string) error {
 }
 
 func permitsDNS(n *lifecycle.NameConstraints, name string) bool {
-	covers := func(domain string) bool { return coversDomain(domain, name) }
-	return (len(n.PermittedDNS) == 0 || slices.ContainsFunc(n.PermittedDNS, covers)) && !slices.ContainsFunc(n.ExcludedDNS, covers)
+	return satisfies(n.PermittedDNS, n.ExcludedDNS, func(domain string) bool { return coversDomain(domain, name) })
 }
 
 // AsksForCertSign reports whether the request has the key usage keyCertSign. That is how cert-manager

@@ -62,7 +62,7 @@ type namesChange struct {
 	stored    storedNames
 
 	// The method warnings sets these fields.
-	forbidden pki.Names      // the names that the constraints of every usable issuer forbid
+	forbidden pki.Names      // the names for which no issuer would give the principal a certificate
 	requester pki.Requester  // the principal, as the rules of a profile see it
 	profiles  []wire.Profile // of the whole cluster
 }

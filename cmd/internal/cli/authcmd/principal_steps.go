@@ -92,7 +92,11 @@ func (c *principalChange) readNames(names pki.Names) error {
 		return err
 	}
 	if c.principal.Replace && len(change.commands()) == 0 {
-		return nil // so that a team lead can replace the roles alone
+		// Leave the profile alone, so that a team lead can replace the roles. These may still change
+		// which issuers the names apply to.
+		var err error
+		c.warnings, err = change.warnings()
+		return err
 	}
 	c.names = change
 	return nil

@@ -22,7 +22,7 @@ func (n *namesChange) warnings() ([]string, error) {
 	name, roles := n.principal.Name, n.principal.Roles
 	var warnings []string
 	if removed := n.removed(); !removed.Empty() {
-		warnings = append(warnings, fmt.Sprintf("existing certificates for %s stay valid, but cannot be renewed; to list them: chancery cert list --requester %s",
+		warnings = append(warnings, fmt.Sprintf("removing %s stops the renewal of existing certificates, but does not revoke them; to list them: chancery cert list --requester %s",
 			output.List(principalnames.All(removed)), name))
 	}
 	if n.principal.Take || n.names.Empty() {
@@ -94,16 +94,18 @@ func (n *namesChange) issuerWarnings(grantee *lifecycle.Principal) []string {
 		}
 	}
 	if len(usable) == 0 {
+		n.forbidden = n.names
 		return []string{fmt.Sprintf("%[1]s cannot request certificates until it has the signer role on an issuer: chancery principal grant %[1]s --role signer:ISSUER", name)}
 	}
-	for _, dns := range n.names.DNS {
-		if !slices.ContainsFunc(usable, func(issuer string) bool { return permitsDNS(all.Items, issuer, dns) }) {
-			n.forbidden.DNS = append(n.forbidden.DNS, dns)
+	for _, text := range principalnames.All(n.names) {
+		one := onlyName(n.names, text)
+		if !slices.ContainsFunc(usable, func(issuer string) bool { return permits(all.Items, issuer, one) }) {
+			n.forbidden = principalnames.Union(n.forbidden, one)
 		}
 	}
 	if !n.forbidden.Empty() {
 		warnings = append(warnings, fmt.Sprintf("%s cannot get a certificate for %s, because of the name constraints of %s; to see them: chancery issuer show %s",
-			name, output.List(n.forbidden.DNS), output.List(usable), usable[0]))
+			name, output.List(principalnames.All(n.forbidden)), output.List(usable), usable[0]))
 	}
 	permitted := principalnames.Difference(n.names, n.forbidden)
 	if len(usable) > 1 && !permitted.Empty() {
@@ -112,14 +114,14 @@ func (n *namesChange) issuerWarnings(grantee *lifecycle.Principal) []string {
 	return warnings
 }
 
-// permitsDNS reports whether the name constraints of an issuer and of its parents allow a DNS name.
-func permitsDNS(all []wire.Issuer, issuer, name string) bool {
+// permits reports whether the name constraints of an issuer and of its parents allow the names.
+func permits(all []wire.Issuer, issuer string, names pki.Names) bool {
 	for range all { // no chain is longer
 		i := slices.IndexFunc(all, func(other wire.Issuer) bool { return other.Name == issuer })
 		if i < 0 {
 			break
 		}
-		if !slices.ContainsFunc(scopesOf(&all[i]), func(scope pki.CAScope) bool { return scope.PermitsDNS(name) }) {
+		if !slices.ContainsFunc(scopesOf(&all[i]), func(scope pki.CAScope) bool { return scope.Permits(names) }) {
 			return false
 		}
 		issuer = all[i].Parent
