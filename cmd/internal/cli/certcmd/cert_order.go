@@ -42,10 +42,10 @@ func newCmdCertIssue() *cmdutil.Command {
 			admin or operator gets such a certificate with --profile workload.
 
 			With --daemon, the command keeps running and renews the certificate, like 'chancery cert
-			renew --daemon'. It waits for an unavailable cluster. After a restart, it resumes from a
-			valid certificate for the same names, and needs no token. Without a NAME, each start
-			issues a new certificate, for the key in --key-out if that file exists and the profile's
-			max_key_lifetime allows it.
+			renew --daemon'. It waits for an unavailable cluster, but exits if the certificate expires
+			or is revoked. After a restart, it resumes from a valid certificate for the same names, and
+			needs no token. Without a NAME, each start issues a new certificate, for the key in
+			--key-out if that file exists and the profile's max_key_lifetime allows it.
 
 			To write the key and the certificates to one PKCS#12 file, give --out a name that ends in
 			.p12 or .pfx, and add --password-file.`,
