@@ -78,7 +78,7 @@ func TestFailedWarningsDoNotBlockReplace(t *testing.T) {
 			clitest.RespondError(wire.NotLeader)(w)
 		}
 	}, "principal add web --replace --dns web.test")
-	if got.Code != 0 || changes != 2 || strings.Count(got.Stdout, "could not check") != 3 {
-		t.Errorf("got %d changes and %+v, want 2 changes and 3 warnings", changes, got)
+	if got.Code != 0 || changes != 2 || strings.Count(got.Stdout, "could not check") != 4 {
+		t.Errorf("got %d changes and %+v, want 2 changes and 4 warnings", changes, got)
 	}
 }

@@ -58,7 +58,7 @@ func (n *namesChange) warnings() ([]string, error) {
 		grantee.Grants = append(grantee.Grants, grant)
 		n.requester.Roles = append(n.requester.Roles, grant.Role)
 	}
-	return slices.Concat(warnings, n.issuerWarnings(&grantee), n.profileWarnings()), nil
+	return slices.Concat(warnings, n.reservedWarnings(), n.issuerWarnings(&grantee), n.profileWarnings()), nil
 }
 
 // briefly limits a read that only serves a warning, so that it leaves time for the change.
@@ -80,6 +80,25 @@ func (n *namesChange) teamWarnings(p *wire.Principal) []string {
 		p.Name, p.Team, output.List(added))}
 }
 
+// reservedWarnings warns about names that only the cluster's nodes can get.
+func (n *namesChange) reservedWarnings() []string {
+	if len(n.names.DNS) == 0 {
+		return nil
+	}
+	cluster, err := cmdutil.Call(n.s, (*client.Client).Cluster, n.briefly())
+	if err != nil {
+		return []string{failedCheck("whether the setting tls_names reserves these names", err, "chancery cluster show")}
+	}
+	var warnings []string
+	for _, name := range n.names.DNS {
+		if err := cluster.Settings.CheckNotReserved(name); err != nil {
+			n.forbidden.DNS = append(n.forbidden.DNS, name)
+			warnings = append(warnings, fmt.Sprintf("%s cannot get a certificate: %v", n.principal.Name, err))
+		}
+	}
+	return warnings
+}
+
 // issuerWarnings warns unless the grantee can request the names from exactly one issuer.
 func (n *namesChange) issuerWarnings(grantee *lifecycle.Principal) []string {
 	name := n.principal.Name
@@ -97,15 +116,17 @@ func (n *namesChange) issuerWarnings(grantee *lifecycle.Principal) []string {
 		n.forbidden = n.names
 		return []string{fmt.Sprintf("%[1]s cannot request certificates until it has the signer role on an issuer: chancery principal grant %[1]s --role signer:ISSUER", name)}
 	}
+	var constrained pki.Names
 	for _, text := range principalnames.All(n.names) {
 		one := onlyName(n.names, text)
 		if !slices.ContainsFunc(usable, func(issuer string) bool { return permits(all.Items, issuer, one) }) {
-			n.forbidden = principalnames.Union(n.forbidden, one)
+			constrained = principalnames.Union(constrained, one)
 		}
 	}
-	if !n.forbidden.Empty() {
+	if !constrained.Empty() {
+		n.forbidden = principalnames.Union(n.forbidden, constrained)
 		warnings = append(warnings, fmt.Sprintf("%s cannot get a certificate for %s, because of the name constraints of %s; to see them: chancery issuer show %s",
-			name, output.List(principalnames.All(n.forbidden)), output.List(usable), usable[0]))
+			name, output.List(principalnames.All(constrained)), output.List(usable), usable[0]))
 	}
 	permitted := principalnames.Difference(n.names, n.forbidden)
 	if len(usable) > 1 && !permitted.Empty() {
