@@ -81,6 +81,9 @@ func Normalize(names pki.Names) (pki.Names, error) {
 	return all, nil
 }
 
+// Purposes returns the extended key usages of the certificates that a principal's profile issues.
+func Purposes() []string { return []string{"serverAuth", "clientAuth"} }
+
 // Terms returns the profile that lets only principal request the names, which must be normalized.
 func Terms(principal string, names pki.Names) lifecycle.ProfileTerms {
 	rule := lifecycle.NameRule{Requester: principal, IPs: names.IPs, URIs: names.URIs}
@@ -92,7 +95,7 @@ func Terms(principal string, names pki.Names) lifecycle.ProfileTerms {
 	}
 	return lifecycle.ProfileTerms{
 		Usage:           []string{"digitalSignature", "keyEncipherment"},
-		ExtendedUsage:   []string{"serverAuth", "clientAuth"},
+		ExtendedUsage:   Purposes(),
 		Keys:            []string{"P-256", "P-384", "Ed25519", "RSA-3072", "RSA-4096", "RSA-2048"},
 		DefaultValidity: 30 * lifecycle.Day,
 		MaxValidity:     90 * lifecycle.Day,

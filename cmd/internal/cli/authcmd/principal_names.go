@@ -63,6 +63,7 @@ type namesChange struct {
 
 	// The method warnings sets these fields.
 	forbidden pki.Names      // the names for which no issuer would give the principal a certificate
+	issuers   grantedIssuers // on which the principal has the signer role
 	requester pki.Requester  // the principal, as the rules of a profile see it
 	profiles  []wire.Profile // of the whole cluster
 }
@@ -169,13 +170,14 @@ func (n *namesChange) issueCommand() string {
 	if len(hosts) == 0 {
 		return ""
 	}
-	command, own := "cert issue "+shell.Quote(hosts[0]), principalnames.ProfileName(n.principal.Name)
+	first, own := onlyName(usable, hosts[0]), principalnames.ProfileName(n.principal.Name)
+	command := "cert issue " + shell.Quote(hosts[0]) + n.issuers.issuerFlag(first)
 	for _, p := range n.profiles {
 		if p.Name == own || !slices.Contains(p.Terms.ExtendedUsage, "serverAuth") {
 			continue
 		}
 		other := pki.Profile{Name: p.Name, Terms: p.Terms}
-		if other.Allows(n.requester, onlyName(usable, hosts[0])) == nil {
+		if other.Allows(n.requester, first) == nil {
 			return command + " --profile " + own // cert issue would not choose it by itself
 		}
 	}

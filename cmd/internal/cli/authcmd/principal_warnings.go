@@ -11,7 +11,6 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/principalnames"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -106,65 +105,28 @@ func (n *namesChange) issuerWarnings(grantee *lifecycle.Principal) []string {
 	if err != nil {
 		return []string{failedCheck("which issuers "+name+" can use", err, "chancery issuer list")}
 	}
-	var usable, warnings []string
-	for _, issuer := range all.Items {
-		if grantee.SignsWith(lifecycle.KeyID(issuer.Name)) {
-			usable = append(usable, issuer.Name)
-		}
-	}
+	n.issuers = newGrantedIssuers(all.Items, grantee)
+	usable := n.issuers.names()
 	if len(usable) == 0 {
 		n.forbidden = n.names
 		return []string{fmt.Sprintf("%[1]s cannot request certificates until it has the signer role on an issuer: chancery principal grant %[1]s --role signer:ISSUER", name)}
 	}
 	var constrained pki.Names
 	for _, text := range principalnames.All(n.names) {
-		one := onlyName(n.names, text)
-		if !slices.ContainsFunc(usable, func(issuer string) bool { return permits(all.Items, issuer, one) }) {
+		if one := onlyName(n.names, text); len(n.issuers.signersOf(one)) == 0 {
 			constrained = principalnames.Union(constrained, one)
 		}
 	}
+	var warnings []string
 	if !constrained.Empty() {
 		n.forbidden = principalnames.Union(n.forbidden, constrained)
-		warnings = append(warnings, fmt.Sprintf("%s cannot get a certificate for %s, because of the name constraints of %s; to see them: chancery issuer show %s",
+		warnings = append(warnings, fmt.Sprintf("%s cannot get a certificate for %s, because of the name constraints or extended key usage of %s; to see them: chancery issuer show %s",
 			name, output.List(principalnames.All(constrained)), output.List(usable), usable[0]))
 	}
-	permitted := principalnames.Difference(n.names, n.forbidden)
-	if len(usable) > 1 && !permitted.Empty() {
-		warnings = append(warnings, fmt.Sprintf("%s can request these names from %d issuers: %s", name, len(usable), output.List(usable)))
+	if signers := n.issuers.signersOf(principalnames.Difference(n.names, n.forbidden)); len(signers) > 1 {
+		warnings = append(warnings, fmt.Sprintf("%s can request these names from %d issuers: %s", name, len(signers), output.List(signers)))
 	}
 	return warnings
-}
-
-// permits reports whether the name constraints of an issuer and of its parents allow the names.
-func permits(all []wire.Issuer, issuer string, names pki.Names) bool {
-	for range all { // no chain is longer
-		i := slices.IndexFunc(all, func(other wire.Issuer) bool { return other.Name == issuer })
-		if i < 0 {
-			break
-		}
-		if !slices.ContainsFunc(scopesOf(&all[i]), func(scope pki.CAScope) bool { return scope.Permits(names) }) {
-			return false
-		}
-		issuer = all[i].Parent
-	}
-	return true
-}
-
-// scopesOf returns the scopes of an issuer's active CA certificates, or of its settings if it has none yet.
-func scopesOf(issuer *wire.Issuer) []pki.CAScope {
-	var scopes []pki.CAScope
-	for _, instance := range issuer.Instances {
-		if instance.State != lifecycle.Active.String() {
-			continue
-		}
-		if cert, err := userinput.CA(issuer.Name, []byte(instance.PEM)); err == nil {
-			scopes = append(scopes, pki.ScopeOf(cert))
-		}
-	}
-	if len(scopes) == 0 {
-		return []pki.CAScope{pki.ScopeOfTerms(&issuer.Terms)}
-	}
-	return scopes
 }
 
 // profileWarnings warns about added names that other principals were granted before.

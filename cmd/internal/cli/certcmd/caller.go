@@ -11,10 +11,6 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// retiredStates are the states in which a CA is never the default. Suspended is not one of them, so
-// that a suspension does not move its callers to another CA.
-var retiredStates = []lifecycle.State{lifecycle.Deactivated, lifecycle.Compromised, lifecycle.Destroyed}
-
 // A caller is the principal that runs the command. Its permissions select the default CA.
 type caller struct {
 	*wire.WhoAmI

@@ -54,7 +54,7 @@ func chooseIssuer(who *caller) (string, error) {
 	var issuing, roots []string
 	for _, issuer := range all.Items {
 		switch {
-		case isRetired(issuer):
+		case cmdutil.IsRetiredIssuer(issuer):
 		case issuer.Kind == lifecycle.RootIssuer:
 			roots = append(roots, issuer.Name)
 		default:
@@ -77,14 +77,6 @@ func chooseIssuer(who *caller) (string, error) {
 	}
 	return "", wire.Errorf(wire.IssuerNotFound, "the cluster has no certificate authority").
 		WithHint("an admin can create one: chancery issuer create NAME --owner OWNER --reason TEXT")
-}
-
-// isRetired reports whether no version of an issuer will sign again.
-func isRetired(issuer wire.Issuer) bool {
-	maySign := func(i wire.IssuerInstance) bool {
-		return !slices.ContainsFunc(retiredStates, func(state lifecycle.State) bool { return state.String() == i.State })
-	}
-	return len(issuer.Instances) > 0 && !slices.ContainsFunc(issuer.Instances, maySign)
 }
 
 // chooseProfile returns the default profile if it permits the names, and otherwise the only stored

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/client"
@@ -75,7 +74,7 @@ func chooseSSHCA(who *caller) (string, error) {
 	}
 	var cas []string
 	for _, key := range keys.Items {
-		if !slices.Contains(retiredStates, key.State) {
+		if !cmdutil.IsRetired(key.State) {
 			cas = append(cas, key.Name)
 		}
 	}
