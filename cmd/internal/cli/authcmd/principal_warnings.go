@@ -109,7 +109,7 @@ func (n *namesChange) issuerWarnings(grantee *lifecycle.Principal) []string {
 	usable := n.issuers.names()
 	if len(usable) == 0 {
 		n.forbidden = n.names
-		return []string{fmt.Sprintf("%[1]s cannot request certificates until it has the signer role on an issuer: chancery principal grant %[1]s --role signer:ISSUER", name)}
+		return []string{fmt.Sprintf("%[1]s cannot request certificates until it has the signer role on an active issuer: chancery principal grant %[1]s --role signer:ISSUER", name)}
 	}
 	var constrained pki.Names
 	for _, text := range principalnames.All(n.names) {
@@ -120,7 +120,7 @@ func (n *namesChange) issuerWarnings(grantee *lifecycle.Principal) []string {
 	var warnings []string
 	if !constrained.Empty() {
 		n.forbidden = principalnames.Union(n.forbidden, constrained)
-		warnings = append(warnings, fmt.Sprintf("%s cannot get a certificate for %s, because of the name constraints or extended key usage of %s; to see them: chancery issuer show %s",
+		warnings = append(warnings, fmt.Sprintf("%s cannot get a certificate for %s with its own profile, because of the name constraints or extended key usage of %s; to see them: chancery issuer show %s",
 			name, output.List(principalnames.All(constrained)), output.List(usable), usable[0]))
 	}
 	if signers := n.issuers.signersOf(principalnames.Difference(n.names, n.forbidden)); len(signers) > 1 {
