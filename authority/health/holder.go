@@ -46,6 +46,8 @@ type Cluster struct {
 	// Served describes the CRL that this node serves, or returns the zero value if it has none.
 	// If Served is nil, every CRL in the state counts as served.
 	Served func(kid string, shard uint64) ServedCRL
+
+	Lists *RevocationLists // nil reads the revoked certificates for each use
 }
 
 // Holder is a node that has, or had, the private key of a kid.

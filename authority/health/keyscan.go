@@ -81,6 +81,7 @@ func (c Cluster) ScanKeys() KeyScan {
 	})
 	// A status takes findings until it is full, so critical ones come first.
 	scan.found = append(scan.found, warnings...)
+	notices.run(AboutConsumers, notices.leakedCertificates)
 	scan.notices = notices.found
 	return scan
 }

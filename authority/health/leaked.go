@@ -80,7 +80,7 @@ func (p *problems) revokedAccepted() {
 			continue
 		}
 		rows := slices.DeleteFunc(p.View.Confirmations(c.Name), func(row *lifecycle.Confirmation) bool {
-			return row.RetiredAt != 0 || c.Ephemeral && !row.Standing(p.Now) || !p.acceptsRevoked(row)
+			return isGone(c, row, p.Now) || !p.acceptsRevoked(row)
 		})
 		if len(rows) == 0 {
 			continue
@@ -96,7 +96,7 @@ func (p *problems) acceptsRevoked(row *lifecycle.Confirmation) bool {
 		if s.Index == 0 {
 			return p.revokedWithoutLeak(s.KID)
 		}
-		return s.NotAfter == 0 || p.Now <= s.NotAfter
+		return !sampleExpired(s, p.Now)
 	})
 }
 

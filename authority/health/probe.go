@@ -25,8 +25,7 @@ func (p *problems) probes(c *lifecycle.Consumer) {
 	rows := p.View.Confirmations(c.Name)
 	for _, row := range rows {
 		probe := row.Reported().Probe
-		deleted := c.Ephemeral && !row.Standing(p.Now)
-		if probe == nil || row.RetiredAt != 0 || deleted {
+		if probe == nil || isGone(c, row, p.Now) {
 			continue
 		}
 		if probe.Inconclusive != "" || len(probe.RefusedKeys) > 0 {
@@ -66,4 +65,23 @@ func machineNames(rows []*lifecycle.Confirmation) string {
 		return rows[0].Instance
 	}
 	return fmt.Sprintf("%s and %d more", rows[0].Instance, len(rows)-1)
+}
+
+// ProbeText describes the result of a probe. It returns "" if p is nil.
+func ProbeText(p *lifecycle.ProbeResult) string {
+	switch {
+	case p == nil:
+		return ""
+	case len(p.Accepted) > 0:
+		return "accepted a revoked sample"
+	case p.Inconclusive != "":
+		return "inconclusive: " + p.Inconclusive
+	case len(p.RefusedKeys) > 0:
+		return "refuses the trusted key " + p.RefusedKeys[0] + ": make the service reload its keys"
+	case len(p.Withdrawn) > 0:
+		return "accepts the withdrawn key " + p.Withdrawn[0]
+	case len(p.Rejected) > 0 || p.HasRejected:
+		return "rejected every sample"
+	}
+	return "accepted a control; there are no samples"
 }

@@ -110,6 +110,8 @@ const (
 	codeJWTRuleOverlap   Code = "jwt_rule_overlap"
 	codeRaisePostponed   Code = "raise_postponed"
 	codeRegionMissing    Code = "region_missing"
+
+	codeLeakedCertificateTrusted Code = "leaked_certificate_trusted"
 )
 
 // Codes lists the codes of problems with keys and CRLs.

@@ -17,6 +17,10 @@ type Revoked struct {
 
 	// Untestable is why no probe can show that a verifier rejects it. Machines are then loaded at best.
 	Untestable string
+
+	// IgnoreCAs omits the consumers that only a CA certificate among the revoked ones would concern.
+	// Finding them visits every issuer.
+	IgnoreCAs bool
 }
 
 // KeyRevocation is one log entry's revocation of a key's versions, key pairs or CA certificates.

@@ -41,10 +41,32 @@ func (v *View) Verifiers(r Revoked, now lifecycle.Instant) (out []Verifier) {
 			consumers = append(consumers, c)
 		}
 	}
+	return check.machines(consumers)
+}
+
+// ActiveVerifiers is Verifiers without the retired consumers, so it visits only the consumers concerned.
+func (v *View) ActiveVerifiers(r Revoked, now lifecycle.Instant) []Verifier {
+	check := v.newReportCheck(r, now)
+	if check == nil {
+		return nil
+	}
+	return check.machines(check.consumers())
+}
+
+func (t *trustCheck) machines(consumers []*lifecycle.Consumer) (out []Verifier) {
 	for _, c := range consumers {
-		check.each(c, func(m Verifier) bool { out = append(out, m); return true })
+		t.each(c, func(m Verifier) bool { out = append(out, m); return true })
 	}
 	return out
+}
+
+// HasHoldout reports whether Holdouts would return a consumer. It stops at the first one.
+func (v *View) HasHoldout(r Revoked, now lifecycle.Instant) bool {
+	check := v.newReportCheck(r, now)
+	return check != nil && slices.ContainsFunc(check.consumers(), func(c *lifecycle.Consumer) bool {
+		least := check.consumerState(c)
+		return least != "" && !least.AtLeast(lifecycle.VerifierLoaded)
+	})
 }
 
 // Holdouts summarizes Verifiers: it returns the consumers with a machine that trusts what is revoked
@@ -170,7 +192,9 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 		t.kids[n].Stands = stands
 	}
 	if revoked.CertIndex != 0 {
-		t.revokedLinks = v.LinksRevokedBy(revoked.Key, revoked.CertIndex)
+		if !revoked.IgnoreCAs {
+			t.revokedLinks = v.LinksRevokedBy(revoked.Key, revoked.CertIndex)
+		}
 		return t
 	}
 	counted := Revoked{Key: revoked.Key}

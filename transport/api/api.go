@@ -144,6 +144,7 @@ type API struct {
 	counters     *transport.Metrics
 	streams      streams
 	caDependents health.Dependents
+	revokedLists health.RevocationLists
 	endings      cached[endings]
 	keyProblems  cached[health.KeyScan]
 	calendar     cached[wire.Calendar] // of the usual time range: consoles ask for it again and again

@@ -2,10 +2,12 @@ package api
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -137,9 +139,9 @@ func (c *call) listConsumers() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	items := []wire.ConsumerView{}
+	items, accepting := []wire.ConsumerView{}, c.stillAccepting()
 	for _, r := range rows {
-		w, err := c.consumerView(r, false)
+		w, err := c.consumerView(r, accepting, false)
 		if err != nil {
 			return nil, err
 		}
@@ -152,7 +154,7 @@ func (c *call) listConsumers() (any, error) {
 			out.Shadow = append(out.Shadow, s)
 		}
 	}
-	out.Warnings = append(l.Warnings, c.unregisteredWarnings()...)
+	out.Warnings = slices.Concat(l.Warnings, c.unregisteredWarnings(), accepting.Uncounted(rows))
 	return out, nil
 }
 
@@ -167,7 +169,7 @@ func (c *call) showConsumer() (any, error) {
 		return nil, err
 	}
 	c.w.Header()["Etag"] = []string{wire.ETag(con.Rev)}
-	w, err := c.consumerView(con, true)
+	w, err := c.consumerView(con, c.stillAccepting(), true)
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +178,7 @@ func (c *call) showConsumer() (any, error) {
 }
 
 // consumerView returns a consumer, with its instances if requested.
-func (c *call) consumerView(con *lifecycle.Consumer, instances bool) (wire.ConsumerView, error) {
+func (c *call) consumerView(con *lifecycle.Consumer, accepting *health.Acceptance, instances bool) (wire.ConsumerView, error) {
 	now := c.now()
 	w := wire.ConsumerView{Name: con.Name, Owner: con.Owner, Contact: con.Contact, Class: con.Class, Expect: con.Expect, Lifetime: con.Lifetime,
 		Keys: []wire.ConsumerKey{}, Waivers: []wire.Waiver{}, Created: origin(con.Created), EnrolledAt: wire.Time(con.EnrolledAt),
@@ -189,16 +191,37 @@ func (c *call) consumerView(con *lifecycle.Consumer, instances bool) (wire.Consu
 			w.Waivers = append(w.Waivers, wire.Waiver{Key: string(x.Key), Version: x.Version, Gate: x.Gate, Until: wire.Time(x.Until), By: x.By, At: wire.Time(x.At), Comment: x.Comment})
 		}
 	}
+	digests := map[lifecycle.KeyID]string{}
 	for _, k := range con.Keys {
 		set, err := c.Sets.Set(c.snap.View, k)
 		if err != nil {
 			return w, err
 		}
+		digests[k] = set.Digest
 		ck := consumerKey(c.snap.View, con, k, set.Digest, now, instances)
 		w.Keys = append(w.Keys, ck)
 		w.LastSeenAt = max(w.LastSeenAt, ck.LastSeenAt)
 	}
+	addTrust(&w, accepting.Consumer(con, digests))
 	return w, nil
+}
+
+// addTrust sets the trust fields of a consumer, its keys and their instances.
+func addTrust(w *wire.ConsumerView, trust health.ConsumerTrust) {
+	w.Trust, w.TrustDetail, w.TrustingMachines = wire.TrustState(trust.State), trust.Detail, trust.Trusting
+	for n := range w.Keys {
+		key := &w.Keys[n]
+		ofKey := trust.Keys[lifecycle.KeyID(key.Key)]
+		key.Trust, key.TrustDetail = wire.TrustState(ofKey.State), ofKey.Detail
+		for m := range key.Instances {
+			instance := &key.Instances[m]
+			machine, counted := ofKey.Machines[instance.Instance]
+			if !counted {
+				machine = health.Trust{State: health.TrustUnknown, Detail: "it is retired or deleted, so it is not counted"}
+			}
+			instance.Trust, instance.TrustDetail = wire.TrustState(machine.State), machine.Detail
+		}
+	}
 }
 
 func consumerKey(v *state.View, con *lifecycle.Consumer, key lifecycle.KeyID, digest string, now lifecycle.Instant, instances bool) wire.ConsumerKey {
@@ -215,7 +238,7 @@ func consumerKey(v *state.View, con *lifecycle.Consumer, key lifecycle.KeyID, di
 		if instances {
 			w.Instances = append(w.Instances, wire.ConsumerInstance{Instance: r.Instance, Digest: r.Digest, KIDs: verifierKIDs(v, r.KIDs), Proven: verifierKIDs(v, r.Proven), Weak: r.Weak,
 				FirstAt: wire.Time(r.FirstAt), At: wire.Time(r.At), ExpiresAt: wire.Time(r.ExpiresAt), LapsedAt: wire.Time(r.LapsedAt),
-				RetiredAt: wire.Time(r.RetiredAt), Files: r.Reported().Files, Probe: probeText(r.Reported().Probe)})
+				RetiredAt: wire.Time(r.RetiredAt), Files: r.Reported().Files, Probe: health.ProbeText(r.Reported().Probe)})
 		}
 	}
 	w.Lapsed = len(rows) > 0 && !counts
@@ -223,24 +246,6 @@ func consumerKey(v *state.View, con *lifecycle.Consumer, key lifecycle.KeyID, di
 		w.UnprovenAlgorithm = v.NextAlgorithm(k)
 	}
 	return w
-}
-
-func probeText(p *lifecycle.ProbeResult) string {
-	switch {
-	case p == nil:
-		return ""
-	case len(p.Accepted) > 0:
-		return "accepted a revoked sample"
-	case p.Inconclusive != "":
-		return "inconclusive: " + p.Inconclusive
-	case len(p.RefusedKeys) > 0:
-		return "refuses the trusted key " + p.RefusedKeys[0] + ": make the service reload its keys"
-	case len(p.Withdrawn) > 0:
-		return "accepts the withdrawn key " + p.Withdrawn[0]
-	case len(p.Rejected) > 0 || p.HasRejected:
-		return "rejected every sample"
-	}
-	return "accepted a control; there are no samples"
 }
 
 // consumerCounts returns the number of required consumers of a key, and how many of them have

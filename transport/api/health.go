@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -16,11 +17,18 @@ import (
 
 // localHealth describes the cluster without contacting other nodes.
 func (c *call) localHealth(v *state.View) health.Cluster {
-	h := health.Cluster{View: v, Now: c.now()}
+	h := health.Cluster{View: v, Now: c.now(), Lists: &c.revokedLists}
 	if c.CRLs != nil {
 		h.Served = c.CRLs.Served
 	}
 	return h
+}
+
+// stillAccepting returns who still accepts what is revoked in the state of the request.
+func (c *call) stillAccepting() *health.Acceptance {
+	a := c.localHealth(c.snap.View).StillAccepting()
+	a.WhyUntestable = sample.WhyUntestable
+	return a
 }
 
 // liveHealth adds the current outages to localHealth. It polls the nodes once per request.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -31,7 +32,7 @@ type trustMapper struct {
 	counts     certificateCounts
 	principals []*lifecycle.Principal              // those that the caller may read
 	certifiers map[lifecycle.KeyID]lifecycle.KeyID // the issuer of each certified key
-	verifiers  *verifierSummary
+	verifiers  *health.Acceptance
 }
 
 func (c *call) listTrust() (any, error) {
@@ -74,7 +75,7 @@ func (c *call) newTrustMapper() (*trustMapper, error) {
 		return nil, err
 	}
 	m := &trustMapper{call: c, counts: counts, principals: c.snap.Principals(), certifiers: map[lifecycle.KeyID]lifecycle.KeyID{},
-		verifiers: newVerifierSummary(c.snap.View, c.now())}
+		verifiers: c.stillAccepting()}
 	if !c.holdsForAllKeys(access.ReportRead) { // with it, report.dependents lists every signer
 		me := c.snap.Principal(c.caller.Principal)
 		m.principals = slices.DeleteFunc(m.principals, func(p *lifecycle.Principal) bool { return p.Name != me.Name && !state.InTeamOf(me, p) })
@@ -160,7 +161,8 @@ func (m *trustMapper) addVerifiers(n *wire.TrustNode, key lifecycle.KeyID) error
 			if err != nil {
 				return err
 			}
-			verifier = m.verifiers.stateOf(con, key, set.Digest)
+			trust := m.verifiers.Key(con, key, set.Digest)
+			verifier = wire.TrustVerifier{State: wire.TrustState(trust.State), Detail: trust.Detail}
 		}
 		verifier.Consumer = con.Name
 		n.Verifiers = append(n.Verifiers, verifier)

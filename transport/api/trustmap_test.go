@@ -66,28 +66,6 @@ func testTrustMapVerifiers(t *testing.T) {
 	}
 }
 
-func TestReportFault(t *testing.T) {
-	for name, tc := range map[string]struct {
-		digest string
-		weak   bool
-		probe  lifecycle.ProbeResult
-		want   wire.TrustState
-	}{
-		"current":       {},
-		"other keys":    {digest: "other", want: wire.TrustOutdated},
-		"only fetched":  {weak: true, want: wire.TrustUnknown},
-		"accepted":      {probe: lifecycle.ProbeResult{Accepted: []lifecycle.ProbedSample{{}}}, want: wire.TrustRevoked},
-		"inconclusive":  {probe: lifecycle.ProbeResult{Inconclusive: "timeout"}, want: wire.TrustUnknown},
-		"refused key":   {probe: lifecycle.ProbeResult{RefusedKeys: []string{"kid"}}, want: wire.TrustOutdated},
-		"withdrawn key": {probe: lifecycle.ProbeResult{Withdrawn: []string{"kid"}}, want: wire.TrustOutdated},
-	} {
-		row := &lifecycle.Confirmation{Digest: tc.digest, Weak: tc.weak, ExpiresAt: 2, Report: &lifecycle.VerifierReport{Probe: &tc.probe}}
-		if got, _ := reportFault(row, "", 1); got != tc.want {
-			t.Errorf("%s: %q, want %q", name, got, tc.want)
-		}
-	}
-}
-
 func TestTrustMapFollowsCertificateRevocations(t *testing.T) {
 	c := newEdgeCluster(t)
 	check := func(when string, want wire.TrustState) {

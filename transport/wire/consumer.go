@@ -89,6 +89,11 @@ type ConsumerView struct {
 	Position           *Position               `json:"position,omitempty"`
 	AsOf               Time                    `json:"as_of,omitzero"`
 	Ephemeral          bool                    `json:"ephemeral,omitempty"`
+
+	// Trust is the least safe state of its keys, for all revocations of keys and certificates. Older nodes omit it.
+	Trust            TrustState `json:"trust,omitempty"`
+	TrustDetail      string     `json:"trust_detail,omitempty"` // the cause, in one sentence
+	TrustingMachines int        `json:"trusting_machines"`      // how many machines accept something that is revoked
 }
 
 // Waiver lets one version pass one gate without a consumer's confirmation.
@@ -117,6 +122,10 @@ type ConsumerKey struct {
 
 	// FailedProbes is the number of instances whose probe accepted a sample or is inconclusive.
 	FailedProbes int `json:"failed_probes,omitempty"`
+
+	// Trust is the least safe state of its machines, including those that have not reported. Older nodes omit it.
+	Trust       TrustState `json:"trust,omitempty"`
+	TrustDetail string     `json:"trust_detail,omitempty"` // the cause, in one sentence
 }
 
 // ConsumerInstance is what one instance has confirmed.
@@ -134,6 +143,10 @@ type ConsumerInstance struct {
 
 	Files lifecycle.VerifierFiles `json:"files,omitempty"` // "crl", "none", or omitted for public keys
 	Probe string                  `json:"probe,omitempty"` // the result of its last probe
+
+	// Trust is its least safe state for all revocations. Older nodes omit it.
+	Trust       TrustState `json:"trust,omitempty"`
+	TrustDetail string     `json:"trust_detail,omitempty"` // the cause, in one sentence
 }
 
 // ConsumerList is a page of consumers. It also lists unregistered clients that fetch keys.
@@ -143,7 +156,7 @@ type ConsumerList struct {
 	Shadow   []ShadowConsumer `json:"shadow"`
 	Position *Position        `json:"position,omitempty"`
 	AsOf     Time             `json:"as_of,omitzero"`
-	Warnings []string         `json:"warnings,omitempty"` // nodes whose unregistered clients are unknown
+	Warnings []string         `json:"warnings,omitempty"` // which verifiers are not counted
 }
 
 // ShadowConsumer is an unregistered client that fetches a key's trust set.

@@ -253,15 +253,15 @@ func listConsumers(s *cmdutil.Session) error {
 		return err
 	}
 	s.Warn(l.Warnings)
-	v := output.View{Value: l, Header: []string{"CONSUMER", "CLASS", "OWNER", "KEY", "HAVE", "EXPECT", "STATE", "LAST SEEN"}}
+	v := output.View{Value: l, Header: []string{"CONSUMER", "CLASS", "OWNER", "KEY", "HAVE", "EXPECT", "STATE", "LAST SEEN", "TRUST"}}
 	for _, x := range l.Items {
 		v.Names = append(v.Names, x.Name)
 		for _, k := range x.Keys {
-			v.Rows = append(v.Rows, []string{x.Name, string(x.Class), x.Owner, k.Key, fmt.Sprint(k.Confirmed), fmt.Sprint(k.Expect), consumerState(&x, &k), output.Time(k.LastSeenAt)})
+			v.Rows = append(v.Rows, []string{x.Name, string(x.Class), x.Owner, k.Key, fmt.Sprint(k.Confirmed), fmt.Sprint(k.Expect), consumerState(&x, &k), output.Time(k.LastSeenAt), trustText(k.Trust)})
 		}
 	}
 	for _, x := range l.Shadow { // unregistered consumers: they have only an address, which no command accepts
-		v.Rows = append(v.Rows, []string{output.OrDash(""), "not registered", output.OrDash(x.Agent), output.OrDash(x.Key), "-", "-", fmt.Sprintf("%d fetches from %s", x.Fetches, x.Address), output.Time(x.LastAt)})
+		v.Rows = append(v.Rows, []string{output.OrDash(""), "not registered", output.OrDash(x.Agent), output.OrDash(x.Key), "-", "-", fmt.Sprintf("%d fetches from %s", x.Fetches, x.Address), output.Time(x.LastAt), string(wire.TrustUnknown)})
 	}
 	return s.PrintPage(v, l.Next)
 }
@@ -270,7 +270,7 @@ func consumerState(c *wire.ConsumerView, k *wire.ConsumerKey) string {
 	switch {
 	case c.RetiredAt != 0:
 		return "retired"
-	case k.Confirmed >= k.Expect && k.UnprovenAlgorithm == "" && k.FailedProbes == 0:
+	case k.Confirmed >= k.Expect && k.UnprovenAlgorithm == "" && k.FailedProbes == 0 && k.Trust != wire.TrustRevoked:
 		return "confirmed"
 	case k.Lapsed:
 		return "lapsed"
@@ -278,6 +278,19 @@ func consumerState(c *wire.ConsumerView, k *wire.ConsumerKey) string {
 		return "behind"
 	}
 	return "never seen"
+}
+
+// trustText shows the missing state from an older node as unknown.
+func trustText(state wire.TrustState) string { return string(cmp.Or(state, wire.TrustUnknown)) }
+
+func trustWithDetail(state wire.TrustState, detail string) string {
+	switch {
+	case state == "":
+		return trustText(state) + " (the node runs an older release: use chancery report revocations --verifiers)"
+	case detail == "":
+		return string(state)
+	}
+	return fmt.Sprintf("%s (%s)", state, detail)
 }
 
 func consumerView(x *wire.ConsumerView) output.View {
@@ -315,11 +328,15 @@ func consumerView(x *wire.ConsumerView) output.View {
 			}
 			v.AddField("instance "+i.Instance, fmt.Sprintf("%s, %d kids, %d proven, %s", i.Digest, len(i.KIDs), len(i.Proven), state))
 			v.AddField("  probe", i.Probe)
+			if i.Trust != "" {
+				v.AddField("  trust", trustWithDetail(i.Trust, i.TrustDetail))
+			}
 		}
 	}
 	for _, w := range x.Waivers {
 		v.AddField("waiver", fmt.Sprintf("gate %s of %s version %d until %s by %s: %s", w.Gate, w.Key, w.Version, output.Time(w.Until), w.By, w.Comment))
 	}
+	v.AddField("trust", trustWithDetail(x.Trust, x.TrustDetail))
 	return v
 }
 

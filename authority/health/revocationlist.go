@@ -1,0 +1,296 @@
+package health
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+const (
+	// leakGrace is how long a verifier may take to load the revocation of a compromised certificate.
+	leakGrace = 2 * lifecycle.Minute
+	// neverExpires is the expiry of a certificate that verifiers may accept at any time.
+	neverExpires = lifecycle.Instant(math.MaxInt64)
+	// rowsPerRead limits how many certificates are in memory at once.
+	rowsPerRead = 1000
+)
+
+// RevocationLists caches what Cluster.StillAccepting needs to know about the revoked certificates of each
+// CA key. It reads a list once, and then follows the log. Every use compares it with the current state,
+// and it stores nothing about verifiers, so it cannot make one look safe after a revocation.
+//
+// The zero value is ready, and it is safe for concurrent use.
+type RevocationLists struct {
+	slots sync.Map // of *listSlot, by listID
+}
+
+type listID struct {
+	kid        string
+	classified bool // see listReader.whyUntestable; a status must not wait for that work
+}
+
+type listSlot struct {
+	mu   sync.Mutex // held during an update, so that concurrent requests read the rows only once
+	list revocationList
+}
+
+// A revocationList summarizes the CRL or KRL entries of one CA key. A verifier that has an entry has all
+// earlier ones, so an entry is omitted if a later, permanent one of the same severity lasts as long.
+type revocationList struct {
+	epoch, logSize uint64
+	revokedIndex   uint64              // the last change that it includes; 0 if it was not read yet
+	entries        []listedCertificate // newest first; replaced, never modified
+
+	untestable      string // why no probe can test one of the certificates
+	untestableUntil lifecycle.Instant
+}
+
+type listedCertificate struct {
+	serial     lifecycle.RawSerial
+	index      uint64            // the log entry that put it on the list
+	at         lifecycle.Instant // of its revocation, or a later one that it stands for
+	until      lifecycle.Instant // after which verifiers reject it anyway
+	held       bool
+	compromise bool
+}
+
+// newest merges the unexpired entries that match into the revocation that a verifier gets last.
+func (l revocationList) newest(key lifecycle.KeyID, kid string, now lifecycle.Instant, match func(*listedCertificate) bool) (r state.Revoked, found bool) {
+	r = listRevocation(key, kid, 0, 0)
+	for n := range l.entries {
+		if e := &l.entries[n]; now <= e.until && match(e) {
+			r.CertIndex = max(r.CertIndex, e.index)
+			r.At = max(r.At, e.at)
+		}
+	}
+	return r, r.CertIndex != 0
+}
+
+func listRevocation(key lifecycle.KeyID, kid string, index uint64, at lifecycle.Instant) state.Revoked {
+	return state.Revoked{Key: key, KIDs: []string{kid}, At: at, CertIndex: index, IgnoreCAs: true}
+}
+
+// read returns the list of a CA key. lists may be nil, and so may whyUntestable.
+func (lists *RevocationLists) read(c Cluster, kid string, whyUntestable func([]byte) string) (revocationList, error) {
+	slot := new(listSlot)
+	if lists != nil {
+		stored, _ := lists.slots.LoadOrStore(listID{kid, whyUntestable != nil}, slot)
+		slot = stored.(*listSlot)
+	}
+	slot.mu.Lock()
+	defer slot.mu.Unlock()
+	position, tally := c.View.Position(), c.View.CertTally(kid)
+	list := slot.list
+	if list.epoch != position.Epoch { // a recovery may have lost entries, and reuses their indexes
+		list = revocationList{epoch: position.Epoch}
+	}
+	if tally.RevokedIndex > list.revokedIndex {
+		reader := listReader{view: c.View, tally: tally, now: min(c.Now, c.View.Clock()), whyUntestable: whyUntestable, list: list}
+		if err := reader.update(); err != nil {
+			return revocationList{}, err
+		}
+		list = reader.list
+	}
+	list.logSize = max(list.logSize, position.LogSize)
+	slot.list = list
+	return list, nil
+}
+
+// A listReader brings a revocationList up to date.
+type listReader struct {
+	view  *state.View
+	tally *lifecycle.CertTally
+	now   lifecycle.Instant
+	list  revocationList
+
+	whyUntestable func(raw []byte) string // nil if the certificates need not be parsed
+}
+
+func (r *listReader) update() error {
+	read := r.readAll
+	if tracked, untracked, complete := r.changesInLog(); complete {
+		read = func() error { return r.readChanges(tracked, untracked) }
+	}
+	if err := read(); err != nil {
+		return err
+	}
+	r.list.revokedIndex = r.tally.RevokedIndex
+	r.prune()
+	return nil
+}
+
+// changesInLog returns the certificates that were revoked or released since the last update. Some tracked
+// ones may belong to other CA keys. complete is false if the whole list must be read, or that is cheaper.
+func (r *listReader) changesInLog() (tracked []lifecycle.Serial, untracked []lifecycle.RawSerial, complete bool) {
+	logsEveryChange := r.view.Cluster().Format >= command.Format7
+	if r.list.revokedIndex == 0 || !logsEveryChange || r.view.Position().LogSize > r.list.logSize+r.tally.OnCRL {
+		return nil, nil, false
+	}
+	err := r.view.Leaves(r.list.logSize, func(_ uint64, l *state.Leaf, _ []byte) bool {
+		changesList := l.Kind == state.EventCertRevoked || l.Kind == state.EventCertReleased
+		if changesList && (l.KID == "" || l.KID == r.tally.KID) {
+			tracked = append(tracked, l.Serials...)
+			untracked = append(untracked, l.Untracked...)
+			complete = complete || l.Index == r.tally.RevokedIndex
+		}
+		return l.Index <= r.tally.RevokedIndex
+	})
+	return tracked, untracked, complete && err == nil // the events may be archived
+}
+
+func (r *listReader) readChanges(tracked []lifecycle.Serial, untracked []lifecycle.RawSerial) error {
+	changed := map[lifecycle.RawSerial]bool{}
+	for _, serial := range tracked {
+		changed[lifecycle.NewRawSerial(serial[:])] = true
+	}
+	for _, serial := range untracked {
+		changed[serial] = true
+	}
+	r.list.entries = slices.DeleteFunc(slices.Clone(r.list.entries), func(e listedCertificate) bool { return e.held && changed[e.serial] })
+	for _, serial := range untracked {
+		row, err := r.view.Untracked(lifecycle.UntrackedID{KID: r.tally.KID, Serial: serial})
+		if err != nil {
+			return err
+		}
+		if row != nil {
+			r.addUntracked(serial, row)
+		}
+	}
+	return r.addTracked(tracked)
+}
+
+func (r *listReader) readAll() error {
+	r.list = revocationList{epoch: r.list.epoch}
+	var tracked []lifecycle.Serial
+	_, err := r.view.EachRevoked(r.tally.KID, func(e state.RevokedEntry) bool {
+		if r.now <= e.NotAfter || r.tally.Lasting {
+			tracked = append(tracked, e.Serial)
+		}
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	if err := r.view.EachUntracked(r.tally.KID, r.addUntracked); err != nil {
+		return err
+	}
+	return r.addTracked(tracked)
+}
+
+func (r *listReader) addUntracked(serial lifecycle.RawSerial, row *lifecycle.UntrackedRevocation) {
+	until := row.NotAfter
+	if until == 0 || r.tally.Lasting {
+		until = neverExpires
+	}
+	r.add(serial, &row.CertRevocation, until)
+	if r.needsClassifying(until) {
+		r.classify(nil, until)
+	}
+}
+
+func (r *listReader) addTracked(serials []lifecycle.Serial) error {
+	for batch := range slices.Chunk(serials, rowsPerRead) {
+		rows, err := r.view.CertificatesOf(batch)
+		if err != nil {
+			return err
+		}
+		for _, row := range rows {
+			if row == nil || row.Revocation == nil || row.IssuerKID != r.tally.KID { // only expired ones are archived
+				continue
+			}
+			if err := r.addCertificate(row); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *listReader) addCertificate(row *lifecycle.Certificate) (err error) {
+	var der []byte
+	until := row.NotAfter
+	if r.tally.Lasting || r.needsClassifying(until) {
+		if der, err = r.view.CertificateDER(row.Serial); err != nil {
+			return err
+		}
+	}
+	if r.tally.Lasting && lifecycle.SignsForLater(der) {
+		until = neverExpires
+	}
+	r.add(lifecycle.NewRawSerial(row.Serial[:]), row.Revocation, until)
+	if r.needsClassifying(until) {
+		r.classify(der, until)
+	}
+	return nil
+}
+
+func (r *listReader) add(serial lifecycle.RawSerial, revocation *lifecycle.CertRevocation, until lifecycle.Instant) {
+	r.list.entries = append(r.list.entries, listedCertificate{serial: serial, index: revocation.ListedIndex(), at: revocation.At, until: until,
+		held: revocation.Reason == lifecycle.CertificateHold, compromise: revocation.Reason.IsCompromise()})
+}
+
+func (r *listReader) needsClassifying(until lifecycle.Instant) bool {
+	return r.whyUntestable != nil && until > r.list.untestableUntil
+}
+
+func (r *listReader) classify(raw []byte, until lifecycle.Instant) {
+	if why := r.whyUntestable(raw); why != "" {
+		r.list.untestable = why
+		r.list.untestableUntil = until
+	}
+}
+
+// prune drops the entries that have expired, or that a later one stands for. A recent compromise stands for
+// no other, because that would restart the grace period.
+func (r *listReader) prune() {
+	slices.SortFunc(r.list.entries, func(a, b listedCertificate) int {
+		return cmp.Or(cmp.Compare(b.index, a.index), cmp.Compare(b.until, a.until))
+	})
+	var kept []listedCertificate
+	longest, longestLeak := -1, -1 // positions in kept
+	overdueBefore := firstIndexInGrace(r.view, r.now)
+	for _, e := range r.list.entries {
+		if e.until < r.now {
+			continue
+		}
+		standIn := longest
+		if e.compromise {
+			standIn = longestLeak
+		}
+		if standIn >= 0 && e.until <= kept[standIn].until {
+			kept[standIn].at = max(kept[standIn].at, e.at)
+			continue
+		}
+		if !e.held && (longest < 0 || e.until > kept[longest].until) {
+			longest = len(kept)
+		}
+		if e.compromise && e.index < overdueBefore {
+			longestLeak = len(kept)
+		}
+		kept = append(kept, e)
+	}
+	r.list.entries = kept
+}
+
+// firstIndexInGrace returns the first log entry that is younger than leakGrace. The date of a revocation
+// does not tell its age, because an import keeps the original date. After a read error, no entry is young.
+func firstIndexInGrace(v *state.View, now lifecycle.Instant) uint64 {
+	index := uint64(math.MaxUint64)
+	first, err := v.EventSince(now.Add(-leakGrace) + 1)
+	if err != nil {
+		return index
+	}
+	err = v.Leaves(first, func(_ uint64, l *state.Leaf, _ []byte) bool {
+		index = l.Index
+		return false
+	})
+	if err != nil {
+		return math.MaxUint64
+	}
+	return index
+}

@@ -1,0 +1,208 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// A CertificateHoldout is a consumer whose machines lack a certificate's revocation, or are silent about it.
+type CertificateHoldout struct {
+	Consumer  *lifecycle.Consumer
+	CA        lifecycle.KeyID   // that signed the certificate
+	Key       lifecycle.KeyID   // for which the consumer reports: the CA, or a related key
+	RevokedAt lifecycle.Instant // of the newest revocation that it lacks
+	Machines  int
+}
+
+// CertificateHoldouts returns the consumers that may still accept a revoked certificate of a CA, by name.
+func (a *Acceptance) CertificateHoldouts(ca lifecycle.KeyID) []CertificateHoldout {
+	return a.holdouts(a.certificateRevocations(ca))
+}
+
+// LeakedCertificates returns the required consumers that may still accept a compromised certificate two
+// minutes after its revocation, by CA and name.
+func (a *Acceptance) LeakedCertificates() (out []CertificateHoldout) {
+	if !a.cluster.View.HasConsumers() {
+		return nil
+	}
+	a.cluster.View.EachKey("", func(k *lifecycle.Key) bool {
+		if signsCertificates(k) {
+			out = append(out, a.holdouts(a.overdueLeaks(k.ID))...)
+		}
+		return true
+	})
+	return slices.DeleteFunc(out, func(h CertificateHoldout) bool { return h.Consumer.Class != lifecycle.Required })
+}
+
+func signsCertificates(k *lifecycle.Key) bool {
+	return k != nil && (k.Purpose == lifecycle.ForCertificate || k.Purpose == lifecycle.ForSSH)
+}
+
+func isHoldout(m state.Verifier) bool { return !m.State.AtLeast(lifecycle.VerifierExcused) }
+
+// holdouts counts each machine once. The revocations must be of the same CA.
+func (a *Acceptance) holdouts(revocations []state.Revoked) (out []CertificateHoldout) {
+	type machine struct {
+		place    int
+		instance string
+	}
+	places, counted := map[*lifecycle.Consumer]int{}, map[machine]bool{}
+	for _, r := range revocations {
+		for _, m := range a.cluster.View.ActiveVerifiers(r, a.cluster.Now) {
+			if !isHoldout(m) {
+				continue
+			}
+			place, known := places[m.Consumer]
+			if !known {
+				place = len(out)
+				places[m.Consumer] = place
+				out = append(out, CertificateHoldout{Consumer: m.Consumer, CA: r.Key, Key: m.Key})
+			}
+			h := &out[place]
+			h.RevokedAt = max(h.RevokedAt, r.At)
+			if id := (machine{place, m.Instance}); !counted[id] {
+				counted[id] = true
+				h.Machines += m.Machines
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b CertificateHoldout) int { return cmp.Compare(a.Consumer.Name, b.Consumer.Name) })
+	return out
+}
+
+// certificateRevocations returns a few revocations that stand for those of all unexpired certificates of a CA.
+func (a *Acceptance) certificateRevocations(ca lifecycle.KeyID) (out []state.Revoked) {
+	lists := a.changedLists(ca)
+	if len(lists) == 0 {
+		return nil
+	}
+	for _, lastChange := range lists {
+		if r, found := a.newestOnList(lastChange, func(*listedCertificate) bool { return true }); found {
+			out = append(out, r)
+		}
+	}
+	for _, link := range a.linksRevokedBy(ca) {
+		out = append(out, link.Revoked)
+	}
+	return out
+}
+
+// overdueLeaks is certificateRevocations for the compromises that are older than leakGrace. It reads no
+// list that all machines have.
+func (a *Acceptance) overdueLeaks(ca lifecycle.KeyID) (out []state.Revoked) {
+	lists := a.changedLists(ca)
+	if len(lists) == 0 {
+		return nil
+	}
+	for _, lastChange := range lists {
+		if !a.cluster.View.HasHoldout(lastChange, a.cluster.Now) {
+			continue
+		}
+		overdue := func(e *listedCertificate) bool { return e.compromise && e.index < a.overdueBefore() }
+		if r, found := a.newestOnList(lastChange, overdue); found {
+			out = append(out, r)
+		}
+	}
+	for _, link := range a.linksRevokedBy(ca) {
+		if link.compromise && link.CertIndex < a.overdueBefore() {
+			out = append(out, link.Revoked)
+		}
+	}
+	return out
+}
+
+// changedLists returns the last change to each revocation list of a CA, including those of the key pairs
+// that it no longer publishes. It omits a key pair whose certificates have expired with its own.
+func (a *Acceptance) changedLists(ca lifecycle.KeyID) (out []state.Revoked) {
+	view := a.cluster.View
+	for _, ver := range view.Versions(ca) {
+		for _, i := range view.PublicKeys(ver) {
+			tally := view.CertTally(i.KID)
+			if tally.RevokedIndex == 0 {
+				continue
+			}
+			if own := view.CACertByKID(i.KID); own == nil || tally.Lasting || a.cluster.Now <= max(own.NotAfter, tally.LastNotAfter) {
+				out = append(out, listRevocation(ca, i.KID, tally.RevokedIndex, a.cluster.Now))
+			}
+		}
+	}
+	return out
+}
+
+// newestOnList returns the newest matching revocation on a list. If the list cannot be read, its last
+// change counts as one.
+func (a *Acceptance) newestOnList(lastChange state.Revoked, match func(*listedCertificate) bool) (r state.Revoked, found bool) {
+	kid := lastChange.KIDs[0]
+	list, err := a.cluster.Lists.read(a.cluster, kid, nil)
+	if err != nil {
+		a.unreadable = err
+		return lastChange, true
+	}
+	return list.newest(lastChange.Key, kid, a.cluster.Now, match)
+}
+
+// A revokedLink is the revocation of a CA certificate or cross-certificate. Unlike that of another
+// certificate, it also concerns the consumers of the CAs below it.
+type revokedLink struct {
+	state.Revoked
+	compromise bool
+}
+
+func (a *Acceptance) linksRevokedBy(ca lifecycle.KeyID) []revokedLink {
+	if a.cluster.View.Issuer(ca) == nil {
+		return nil
+	}
+	links, err := a.revokedLinks()
+	a.unreadable = cmp.Or(a.unreadable, err)
+	return links[ca]
+}
+
+// revokedLinks returns the unexpired revoked links by the issuer that signed them.
+func (c Cluster) revokedLinks() (bySigner map[lifecycle.KeyID][]revokedLink, unreadable error) {
+	bySigner = map[lifecycle.KeyID][]revokedLink{}
+	for _, ca := range c.View.CACerts("") {
+		revokesKey := func(r state.KeyRevocation) bool { return slices.Contains(r.KIDs, ca.KID) }
+		if c.View.CADistrustedAt(ca) != 0 && slices.ContainsFunc(c.View.KeyRevocations(ca.Issuer), revokesKey) {
+			continue // the revocation of its key asks more of a verifier
+		}
+		links, err := c.View.CALinks(ca)
+		if err != nil {
+			unreadable = err
+			links = []state.CALink{c.View.CurrentLink(ca)}
+		}
+		for _, link := range links {
+			r := link.Top().Revocation
+			if r == nil || link.Signer == nil {
+				continue
+			}
+			if c.Now > link.Top().NotAfter && !c.View.CertTally(ca.KID).Lasting {
+				continue
+			}
+			signer := link.Signer.Issuer
+			revoked := state.Revoked{Key: signer, KIDs: []string{link.Signer.KID}, At: r.At, CertIndex: r.ListedIndex()}
+			bySigner[signer] = append(bySigner[signer], revokedLink{revoked, r.Reason.IsCompromise()})
+		}
+	}
+	return bySigner, unreadable
+}
+
+// leakedCertificates reports the required consumers that are late with a compromised certificate's revocation.
+func (p *problems) leakedCertificates() {
+	for _, h := range p.StillAccepting().LeakedCertificates() {
+		con := h.Consumer
+		// A notice with a key is visible only to the readers of that key.
+		p.record(Problem{Code: codeLeakedCertificateTrusted, Key: h.Key, Hint: "chancery consumer show " + con.Name,
+			Message: fmt.Sprintf("consumer %s of %s may still accept a compromised certificate of %s on %s", con.Name, con.Owner, h.CA, machineCount(h.Machines))}, con.Name, "")
+	}
+}
+
+func machineCount(n int) string {
+	if n == 1 {
+		return "1 machine"
+	}
+	return fmt.Sprintf("%d machines", n)
+}

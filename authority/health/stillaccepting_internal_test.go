@@ -1,0 +1,30 @@
+package health
+
+import (
+	"testing"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+func TestReportFault(t *testing.T) {
+	for name, tc := range map[string]struct {
+		digest string
+		weak   bool
+		probe  lifecycle.ProbeResult
+		want   TrustState
+	}{
+		"current":        {},
+		"other keys":     {digest: "other", want: TrustOutdated},
+		"only fetched":   {weak: true, want: TrustUnknown},
+		"accepted":       {probe: lifecycle.ProbeResult{Accepted: []lifecycle.ProbedSample{{}}}, want: TrustRevoked},
+		"expired sample": {probe: lifecycle.ProbeResult{Accepted: []lifecycle.ProbedSample{{Index: 1, NotAfter: 1}}}, want: TrustUnknown},
+		"inconclusive":   {probe: lifecycle.ProbeResult{Inconclusive: "timeout"}, want: TrustUnknown},
+		"refused key":    {probe: lifecycle.ProbeResult{RefusedKeys: []string{"kid"}}, want: TrustOutdated},
+		"withdrawn key":  {probe: lifecycle.ProbeResult{Withdrawn: []string{"kid"}}, want: TrustOutdated},
+	} {
+		row := &lifecycle.Confirmation{Digest: tc.digest, Weak: tc.weak, ExpiresAt: 3, Report: &lifecycle.VerifierReport{Probe: &tc.probe}}
+		if got, _ := reportFault(row, "", 2); got != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
