@@ -26,6 +26,7 @@ const (
 // Renewal says when to renew a certificate: between half and two thirds of its life, and at
 // once when nobody may rely on it any more, because it or what is above it was revoked.
 // If a CRL of its chain can no longer be signed, the window ends well before that CRL expires.
+// While the issuer's chain allows no longer certificate, the window moves to the end of that chain.
 func (d *Service) Renewal(issuer, id string) (w Window, err error) {
 	v := d.Ledger.View()
 	c, err := findCertificate(v, issuer, id)
@@ -37,8 +38,16 @@ func (d *Service) Renewal(issuer, id string) (w Window, err error) {
 	if life <= lifecycle.Instant(lifecycle.Day+lifecycle.Hour) {
 		w.Again = askAgainSoon
 	}
-	if early, ok := health.NewValidity(v, d.now()).EarlyRenewal(c); ok && early.To < w.To {
+	validity := health.NewValidity(v, d.now())
+	if early, ok := validity.EarlyRenewal(c); ok && early.To < w.To {
 		w.From, w.To, w.Again = min(w.From, early.From), early.To, askAgainSoon
+	}
+	end := validity.End(c)
+	dueSoon := d.now().Add(lifecycle.Day) >= min(w.From, end)
+	if dueSoon && validity.RenewalObstacle(c) != "" {
+		w.From = max(w.From, end.Add(-lifecycle.Hour))
+		w.To = max(w.To, end)
+		w.Again = askAgainSoon
 	}
 	if r := c.Revocation; r != nil {
 		w.From, w.To = r.At.Add(-lifecycle.Hour), min(r.At, d.now()-1)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -105,8 +106,12 @@ func (c Cluster) needsCertificate(ver *lifecycle.Version, i *lifecycle.Instance,
 	case !c.View.Restorable(ver) && !slices.ContainsFunc(c.View.Holders(ver.Key, ver.Number), func(h *lifecycle.Instance) bool { return h.KID == i.KID }):
 		return false
 	}
+	if cert == nil || cert.Revocation != nil {
+		return cert == nil
+	}
 	// A CA expires with its root, so the ceremony that extends the root must also renew the CA.
-	return cert == nil || cert.Revocation == nil && (c.Now > cert.NotBefore+(cert.NotAfter-cert.NotBefore)/2 || c.expiringRoot(cert) != 0 || len(c.uncertifiedChanges(cert)) > 0)
+	rootExpires := len(c.dueForCeremony(cert, report.OutsideRoot)) > 0
+	return c.Now > cert.NotBefore+(cert.NotAfter-cert.NotBefore)/2 || rootExpires || len(c.uncertifiedChanges(cert)) > 0
 }
 
 // uncertifiedChanges returns how an issuer's settings differ from a certificate that the kit signed.

@@ -1,20 +1,14 @@
 package health
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
-
-// ceremonyNotice leaves time to gather the people who can open the safe.
-const ceremonyNotice = 60 * lifecycle.Day
-
-// rootNotice also leaves time to give a re-signed root to every verifier.
-const rootNotice = 180 * lifecycle.Day
 
 // ceremonyDue collects the reasons for a ceremony.
 type ceremonyDue struct {
@@ -74,11 +68,11 @@ func (c Cluster) CeremonyProblems(all Ceremony) []Problem {
 
 func (c Cluster) dueForCA(d *ceremonyDue, ca ExternalCA) {
 	name, cert := fmt.Sprintf("%s version %d", ca.Version.Key, ca.Version.Number), ca.Certificate
-	switch {
-	case ca.NeedsCertificate && cert == nil:
+	if ca.NeedsCertificate && cert == nil {
 		d.because(warning, 0, "%s has no CA certificate", name)
-	case ca.NeedsCertificate && c.Now.Add(ceremonyNotice) > cert.NotAfter:
-		d.because(c.Now > cert.NotAfter, cert.NotAfter, "the CA certificate of %s %s", name, c.expiry(cert.NotAfter))
+	}
+	for _, e := range c.ceremonyExpiries(ca, report.OwnCertificate) {
+		d.because(c.Now > e.Due, e.Due, "the CA certificate of %s %s", name, c.expiry(e.Due))
 	}
 	// A request omits a suspended version, which issues under its old limits again once it is resumed.
 	resumable := ca.Version.State == lifecycle.Suspended && ca.Version.SuspendedFrom != lifecycle.Deactivated && ca.Revocation == nil
@@ -90,9 +84,9 @@ func (c Cluster) dueForCA(d *ceremonyDue, ca ExternalCA) {
 			d.because(warning, 0, "the CA certificate of %s differs from the issuer's settings (%s)", name, strings.Join(changes, ", "))
 		}
 	}
-	if at := c.expiringRoot(cert); at != 0 && ca.NeedsCertificate {
+	for _, e := range c.ceremonyExpiries(ca, report.OutsideRoot) {
 		d.rootExpires = true
-		d.because(c.Now > at, at, "the root above %s %s", cert.Issuer, c.expiry(at))
+		d.because(c.Now > e.Due, e.Due, "the root above %s %s", cert.Issuer, c.expiry(e.Due))
 	}
 	if cert == nil || c.Now > cert.NotAfter {
 		return
@@ -104,31 +98,36 @@ func (c Cluster) dueForCA(d *ceremonyDue, ca ExternalCA) {
 	default:
 		d.because(critical, r.At, "%s is revoked, but verifiers accept it until it is on the root's CRL", name)
 	}
-	for _, row := range c.View.CurrentLink(cert).ParentCRLs {
-		notice := lifecycle.Instant(ceremonyNotice)
-		if crl, err := lifecycle.ReadCRL(row.DER); err == nil { // a short-lived CRL must not be due at once
-			notice = min(notice, (crl.NextUpdate-crl.ThisUpdate)/2)
-		}
-		if c.Now+notice > row.NextUpdate {
-			d.because(c.Now > row.NextUpdate, row.NextUpdate, "the CRL of the CA above %s %s", cert.Issuer, c.expiry(row.NextUpdate))
-		}
+	for _, e := range c.ceremonyExpiries(ca, report.ParentCRL) {
+		d.because(c.Now > e.Due, e.Due, "the CRL of the CA above %s %s", cert.Issuer, c.expiry(e.Due))
 	}
 }
 
-// expiringRoot returns when the external root above cert expires, or 0 if that is not soon.
-func (c Cluster) expiringRoot(cert *lifecycle.CACert) lifecycle.Instant {
-	if cert == nil || len(cert.Above) == 0 {
-		return 0
+// ceremonyExpiries returns the renewals of one part of a CA's chain that a ceremony should do now.
+func (c Cluster) ceremonyExpiries(ca ExternalCA, part report.ChainPart) []report.CAExpiry {
+	if ca.Certificate == nil {
+		return nil
 	}
-	root, err := lifecycle.ReadCertificate(cert.Above[len(cert.Above)-1])
-	if err != nil || !bytes.Equal(root.Subject, root.Issuer) {
-		return 0
+	renewsCertificate := ca.NeedsCertificate && (part == report.OwnCertificate || part == report.OutsideRoot)
+	renewsCRL := part == report.ParentCRL && c.Now <= ca.Certificate.NotAfter
+	if !renewsCertificate && !renewsCRL {
+		return nil
 	}
-	// A short-lived root must not be due at once.
-	if notice := min(lifecycle.Instant(rootNotice), (root.NotAfter-root.NotBefore)/2); c.Now+notice <= root.NotAfter {
-		return 0
-	}
-	return root.NotAfter
+	return c.dueForCeremony(ca.Certificate, part)
+}
+
+func (c Cluster) dueForCeremony(cert *lifecycle.CACert, part report.ChainPart) []report.CAExpiry {
+	return slices.DeleteFunc(report.CurrentExpiries(c.View, cert, c.Now), func(e report.CAExpiry) bool {
+		return e.Part != part || c.Now < e.CeremonyDueAt()
+	})
+}
+
+// reportsAsCeremony reports whether ceremony_due covers e.
+func (p *problems) reportsAsCeremony(e report.CAExpiry) bool {
+	all := p.Keys.ceremony
+	return p.View.CertifiedByCeremony(e.CA.Issuer) && slices.ContainsFunc(all.CAs, func(ca ExternalCA) bool {
+		return ca.Instance.KID == e.CA.KID && !p.underRetiredRoot(all, ca) && len(p.ceremonyExpiries(ca, e.Part)) > 0
+	})
 }
 
 func (c Cluster) expiry(at lifecycle.Instant) string {

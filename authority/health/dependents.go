@@ -75,7 +75,7 @@ func (d *Dependents) usedDirectly(c Cluster, ca *lifecycle.CACert) bool {
 		return true // the cluster has no record of its earlier certificates
 	}
 	if len(c.CAHolders(ca).Remaining()) == 0 {
-		return d.hasUnrenewed(NewValidity(c.View, c.Now), ca, anyChain)
+		return d.hasUnrenewed(newFailureValidity(c.View, c.Now), ca, anyChain)
 	}
 	tally := c.View.CertTally(ca.KID)
 	return c.View.Key(ca.Issuer).Active == ca.Version || tally.Lasting || c.Now <= tally.LastNotAfter

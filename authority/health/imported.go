@@ -4,11 +4,12 @@ import (
 	"fmt"
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // expiryNotice is the advance warning for a certificate that the cluster cannot renew.
-const expiryNotice = 30 * lifecycle.Day
+const expiryNotice = report.ExpiryNotice
 
 // importProblems reports an unfinished CRL import and the expiry of imported certificates.
 func (c Cluster) importProblems(k *lifecycle.Key, active *lifecycle.Version) []Problem {
@@ -24,23 +25,24 @@ func (c Cluster) importProblems(k *lifecycle.Key, active *lifecycle.Version) []P
 	var notAfter lifecycle.Instant
 	what := "the imported certificate"
 	for _, i := range c.View.PublicKeys(active) {
-		if ca := c.View.CACertByKID(i.KID); ca != nil && issuer.IsImported(active.Number) && issuer.Kind != lifecycle.IssuingIssuer {
-			notAfter = ca.NotAfter
-			for _, above := range c.View.CurrentLink(ca).Certs {
-				if above.NotAfter < notAfter {
-					notAfter, what = above.NotAfter, "a certificate in the imported chain"
+		if ca := c.View.CACertByKID(i.KID); ca != nil {
+			for _, e := range report.CurrentExpiries(c.View, ca, c.Now) {
+				isFirst := notAfter == 0 || e.Due < notAfter || (e.Due == notAfter && e.Part == report.OwnCertificate)
+				if !c.reportsAsImported(e) || c.Now < e.LateAt || !isFirst {
+					continue
+				}
+				notAfter = e.Due
+				what = "a certificate in the imported chain"
+				if e.Part == report.OwnCertificate {
+					what = "the imported certificate"
 				}
 			}
-		} else if i.Certificate != nil && i.Certificate.Imported() {
-			notAfter = i.Certificate.NotAfter
+		} else if cert := i.Certificate; cert != nil && cert.Imported() && c.Now.Add(expiryNotice) >= cert.NotAfter {
+			notAfter = cert.NotAfter
 		}
 	}
-	if notAfter == 0 || c.Now.Add(expiryNotice) < notAfter {
+	if notAfter == 0 {
 		return problems
-	}
-	when := "expired at " + notAfter.String()
-	if c.Now <= notAfter {
-		when = "expires " + c.countdown(notAfter)
 	}
 	next := "import a new key with its certificate: docs/guides/key-custody.md"
 	if issuer != nil && issuer.Kind == lifecycle.RootIssuer {
@@ -50,5 +52,12 @@ func (c Cluster) importProblems(k *lifecycle.Key, active *lifecycle.Version) []P
 	}
 	return append(problems, Problem{Code: ImportedCertExpiring, Critical: c.Now > notAfter, Key: k.ID, Deadline: notAfter,
 		Hint:    next,
-		Message: fmt.Sprintf("%s of %s %s, and Chancery does not renew it", what, k.ID, when)})
+		Message: fmt.Sprintf("%s of %s %s, and Chancery does not renew it", what, k.ID, c.expiry(notAfter))})
+}
+
+// reportsAsImported reports whether importProblems covers e.
+func (c Cluster) reportsAsImported(e report.CAExpiry) bool {
+	is := c.View.Issuer(e.CA.Issuer)
+	active := c.View.Key(is.Name).Active == e.CA.Version
+	return active && isCurrentCertificate(e) && is.IsImported(e.CA.Version) && is.Kind != lifecycle.IssuingIssuer
 }

@@ -15,7 +15,7 @@ const renewHint = "renew or revoke them: chancery cert list --status late"
 // IssuerProblems returns the problems of all CA certificates and their CRLs.
 func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 	problems := c.lostCAProblems()
-	validity := NewValidity(c.View, c.Now)
+	validity := newFailureValidity(c.View, c.Now)
 	for _, ca := range c.View.CACerts("") {
 		if c.Now > ca.NotAfter {
 			continue

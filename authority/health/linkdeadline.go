@@ -94,7 +94,7 @@ func (v *Validity) expiry(link state.CALink) (first *Deadline) {
 	if link.EndsAtRoot() {
 		// A root comes from the trust store, where a re-signed certificate can replace it.
 		delivered = delivered[:len(delivered)-1]
-		if root := v.newestRoot(link); v.cluster.Now > root.NotAfter {
+		if root := v.newestRoot(link); !v.onlyExpiredRoots || v.cluster.Now > root.NotAfter {
 			add(root.NotBefore, root.NotAfter)
 		}
 	}

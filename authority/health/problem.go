@@ -50,6 +50,7 @@ const (
 	codeCredentialExpiring  Code = "credential_expiring"
 	codeNodeTLSMissing      Code = "node_tls_missing"
 	codeCannotIssue         Code = "issuer_cannot_issue"
+	codeChainExpiring       Code = "chain_expiring"
 	codeNotVoting           Code = "not_voting"
 	codeGuardBehind         Code = "guard_behind"
 	codeBackupFailed        Code = "backup_failed"

@@ -306,6 +306,7 @@ var ruleCases = []ruleCase{
 	{"issuer_cannot_issue", critical(issuer, "corp", "expired at"), func(w *world) { w.pass(3000 * day) }},
 	{"issuer_cannot_issue", critical(issuer, "corp", "root has not signed its CA certificate"), replaceCorp(2 * time.Minute)},
 	{"issuer_cannot_issue", nil, replaceCorp(time.Second)},
+	{"chain_expiring", warns(issuer, "tls", "the root CN=a0 above tls version 1 expires in 9d"), func(w *world) { newOutsideChain(w).certify("a", 10, 1825) }},
 	{"revoked_ca_accepted", critical(issuer, "corp", "chancery cert revoke"), func(w *world) {
 		w.do(&command.Revoke{Key: "corp", Node: w.nodes[1], Reason: lifecycle.KeyCompromise})
 		w.pass(2 * time.Minute)

@@ -82,8 +82,9 @@ type Validity struct {
 	history map[string][]state.CALink
 	err     error
 
-	permanent bool                // see NewPermanentValidity
-	planned   []*lifecycle.CACert // count as distrusted; see DistrustImpact
+	permanent        bool                // see NewPermanentValidity
+	onlyExpiredRoots bool                // see newFailureValidity
+	planned          []*lifecycle.CACert // count as distrusted; see DistrustImpact
 }
 
 // NewValidity returns a Validity that uses the replicated state alone, so every node returns the same
@@ -101,10 +102,19 @@ func (c Cluster) Validity() *Validity {
 }
 
 // NewPermanentValidity is NewValidity for a decision that cannot be taken back, such as an event. It
-// ignores overdue CRLs, because their deadlines disappear after an outage.
+// ignores overdue CRLs, because their deadlines disappear after an outage, and the expiry of a root
+// that can still be re-signed in time.
 func NewPermanentValidity(v *state.View, now lifecycle.Instant) *Validity {
-	validity := NewValidity(v, now)
+	validity := newFailureValidity(v, now)
 	validity.permanent = true
+	return validity
+}
+
+// newFailureValidity is NewValidity, but a root sets a deadline only once it has expired. It keeps
+// the rules about failing certificates from reporting that date years ahead; expiringChains announces it.
+func newFailureValidity(v *state.View, now lifecycle.Instant) *Validity {
+	validity := NewValidity(v, now)
+	validity.onlyExpiredRoots = true
 	return validity
 }
 
@@ -289,11 +299,14 @@ func (v *Validity) EarlyRenewal(cert *lifecycle.Certificate) (w Window, ok bool)
 	if ca == nil { // SSH: the successor has a trusted CA key, or the renewal reports why there is none
 		return immediately, true
 	}
+	lost := len(v.cluster.CAHolders(ca).Remaining()) == 0
+	if d.Cause == CAExpired && !lost {
+		return v.renewalBeforeChainEnd(cert, d)
+	}
 	if d.Original {
 		// Not at once, because the new root may still be missing from trust stores.
 		return d.lateWindow(), true
 	}
-	lost := len(v.cluster.CAHolders(ca).Remaining()) == 0
 	switch span := d.At - d.Since; {
 	case d.Cause == CARevoked || d.Cause == CAWithdrawn:
 		return immediately, cert.IssuedAt <= d.At || v.hasBetterCA(cert.Issuer, d)

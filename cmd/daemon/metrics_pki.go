@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/publish/crl"
 	"github.com/chancery-project/chancery/authority/publish/ocsp"
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -24,7 +25,7 @@ var (
 	pkiHeld     = pkiDesc("certificates_held", "Certificates that are revoked temporarily, with the reason certificateHold.", "issuer", "kid")
 	pkiIntents  = pkiDesc("intents_unfinished", "Certificates whose issuance has started but not completed.", "issuer", "kid")
 	pkiEnding   = pkiDesc("certificates_ending", "Number of certificates that expire soon. The days label gives the period: 7 or 30 days. The count includes revoked and renewed certificates, and is updated every 5 minutes.", "issuer", "days")
-	pkiCAEnds   = pkiDesc("ca_certificate_expires_seconds", "Time until the CA certificate for one of the issuer's key pairs expires.", "issuer", "kid", "node")
+	pkiCAEnds   = pkiDesc("ca_certificate_expires_seconds", "Time until the first certificate expires in the chain of one of the issuer's key pairs, including its own and an external root. It is negative if a certificate above its own has expired.", "issuer", "kid", "node")
 	pkiEntries  = pkiDesc("crl_entries", "Number of revoked certificates that this CA key pair will list in its next CRL.", "issuer", "kid")
 	pkiNumber   = pkiDesc("crl_number", "Sequence number (CRL Number extension) of the CRL that this node serves.", "issuer", "kid")
 	pkiAge      = pkiDesc("crl_age_seconds", "Age of the CRL that this node serves.", "issuer", "kid")
@@ -106,8 +107,7 @@ func (c *pkiCollector) Collect(out chan<- prometheus.Metric) {
 // instance exports the metrics of one instance of an issuer. It omits instances whose CA
 // certificate has expired, because a rotated issuer would have more and more of them.
 func (c *pkiCollector) instance(out chan<- prometheus.Metric, v *state.View, ca *lifecycle.CACert, now time.Time) {
-	left := time.UnixMilli(int64(ca.NotAfter)).Sub(now)
-	if left <= 0 {
+	if !time.UnixMilli(int64(ca.NotAfter)).After(now) {
 		return
 	}
 	issuer := string(ca.Issuer)
@@ -126,7 +126,8 @@ func (c *pkiCollector) instance(out chan<- prometheus.Metric, v *state.View, ca 
 		if n := v.Node(ca.Node); n != nil {
 			node = n.Name
 		}
-		out <- prometheus.MustNewConstMetric(pkiCAEnds, prometheus.GaugeValue, left.Seconds(), issuer, ca.KID, node)
+		chainLeft := time.UnixMilli(int64(report.ChainEnd(v, ca))).Sub(now)
+		out <- prometheus.MustNewConstMetric(pkiCAEnds, prometheus.GaugeValue, chainLeft.Seconds(), issuer, ca.KID, node)
 	}
 	if p := c.crls.Get(ca.KID, 0); p != nil {
 		show(pkiNumber, prometheus.GaugeValue, float64(p.Number))

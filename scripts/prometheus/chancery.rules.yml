@@ -468,7 +468,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The CA certificate of {{ $labels.issuer }} on {{ $labels.node }} expires in {{ $value | humanizeDuration }}."
+          summary: "A CA certificate in the chain of {{ $labels.issuer }} on {{ $labels.node }} expires in {{ $value | humanizeDuration }}."
           command: chancery issuer show {{ $labels.issuer }}
 
       - alert: ChanceryIntentsUnfinished

@@ -121,6 +121,10 @@ func (c *call) issued(is *issuing.Issued) (any, error) {
 	if len(is.Chain) > 0 {
 		w.Issuer, w.IssuerKID = string(is.Chain[0].Issuer), is.Chain[0].KID
 		w.ChainPEM, w.RootPEM = pathPEM(is.Chain)
+		if d := health.ChainExpiry(v, is.Chain[0], cert.NotAfter); d != nil {
+			w.Deadline = transport.ChainDeadline(d, c.now())
+			w.RenewAfter = renewAfter(is.Serial, cert.NotBefore, d.At)
+		}
 	}
 	w.Unstored = is.Unstored
 	return w, c.boundRelease(is)

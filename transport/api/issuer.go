@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/authority/publish/crl"
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -180,6 +181,7 @@ func issuerInstance(v *state.View, ver *lifecycle.Version, i *lifecycle.Instance
 		w.CertifiedBy = string(parent.Issuer)
 	}
 	w.Subject, w.Serial, w.NotBefore, w.NotAfter = "CN="+row.Subject, hex.EncodeToString(row.Serial), wire.Time(row.NotBefore), wire.Time(row.NotAfter)
+	w.ChainNotAfter = wire.Time(report.ChainEnd(v, row))
 	w.Revocation, w.PEM, w.Responders = certRevocation(row.Revocation), pemOf(row.DER), len(v.Responders(row.KID))
 	t := v.CertTally(row.KID)
 	w.Issued, w.Revoked, w.OnCRL = t.Issued, t.Revoked, t.OnCRL

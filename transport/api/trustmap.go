@@ -132,7 +132,7 @@ func (m *trustMapper) addChain(n *wire.TrustNode, k *lifecycle.Key) error {
 		if ca.Version != k.Active || !m.snap.HasValidChain(ca, m.now()) {
 			continue
 		}
-		expiries = append(expiries, ca.FirstExpiry(m.now()))
+		expiries = append(expiries, ca.FirstExpiry(m.now()), report.ChainEnd(m.snap.View, ca))
 		d := transport.ChainDeadline(m.validity().ChainDeadline(ca.KID), m.now())
 		if d != nil && (n.Deadline == nil || d.At < n.Deadline.At) {
 			n.Deadline = d

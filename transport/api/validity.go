@@ -29,7 +29,13 @@ func (c *call) applyDeadline(w *wire.Certificate, cert *lifecycle.Certificate) {
 	if window, early := c.validity().EarlyRenewal(cert); early {
 		w.RenewAfter = min(w.RenewAfter, wire.Time(window.From))
 	}
-	w.Deadline = transport.ChainDeadline(c.validity().Deadline(cert), c.now())
+	d := c.validity().Deadline(cert)
+	if d != nil && d.Cause == health.CAExpired {
+		w.RenewAfter = min(w.RenewAfter, renewAfter(cert.Serial, cert.NotBefore, d.At))
+	} else if d != nil {
+		w.RenewAfter = min(w.RenewAfter, wire.Time(d.At))
+	}
+	w.Deadline = transport.ChainDeadline(d, c.now())
 }
 
 // showRenewal needs no credential, like ACME renewal information: a host that renews with its
@@ -57,7 +63,10 @@ func (c *call) showRenewal() (any, error) {
 			info.RenewEarlyAt = wire.Time(cert.IntentAt)
 		}
 	}
-	return info, nil
+	if info.RenewEarlyAt == 0 {
+		info.WaitReason = c.validity().RenewalObstacle(cert)
+	}
+	return info, c.validity().Err()
 }
 
 // findByEnd runs q with the request's ends_after and ends_before filters.

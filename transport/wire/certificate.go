@@ -144,6 +144,9 @@ type IssuerInstance struct {
 	Provenance  lifecycle.Provenance `json:"provenance"`
 	Condition   lifecycle.Condition  `json:"condition"`
 	CertifiedBy string               `json:"certified_by,omitempty"` // the issuer of this cluster that signed the CA certificate
+
+	// ChainNotAfter is when the first certificate of its chain expires, including its own and the root.
+	ChainNotAfter Time `json:"chain_not_after,omitzero"`
 }
 
 // RequestCACert asks a node for the certificate request of its own instance of an
@@ -234,6 +237,8 @@ type IssuedCertificate struct {
 	Subject     string   `json:"subject"`            // distinguished name, such as CN=alice; empty if the certificate has none
 	Unstored    bool     `json:"unstored,omitempty"` // the cluster has no record of it, and index is 0
 	Warnings    []string `json:"warnings,omitempty"` // such as the parts of the CSR that the certificate lacks
+
+	Deadline *ChainDeadline `json:"deadline,omitempty"` // set if its chain expires before not_after
 }
 
 // Certificate is what the cluster knows about one certificate.

@@ -30,6 +30,9 @@ type RenewalInfo struct {
 	RenewEarlyAt Time           `json:"renew_early_at"` // null if an early renewal is unnecessary or would not help
 	// RevocationReason is set if the certificate itself is revoked or on hold.
 	RevocationReason lifecycle.Reason `json:"revocation_reason,omitempty"`
+	// WaitReason is set while the issuer cannot issue a certificate that verifies for longer, because its
+	// chain expires. A scheduled renewal should wait, and check again.
+	WaitReason string `json:"wait_reason,omitempty"`
 }
 
 // CAHealth describes one CA key of an issuer, as the responding node sees it.

@@ -19,7 +19,7 @@ type TrustNode struct {
 	Parent     string               `json:"parent,omitempty"` // the issuer that certifies it now
 	Above      []string             `json:"above,omitempty"`  // every issuer that a deployed chain can lead to
 
-	// ExpiresAt is the first expiry among the active version's own certificates. An issuer without it has no valid one.
+	// ExpiresAt is the first expiry among the active version's certificates and their chains. An issuer without it has no valid one.
 	ExpiresAt Time           `json:"expires_at,omitzero"`
 	Deadline  *ChainDeadline `json:"deadline,omitempty"`
 

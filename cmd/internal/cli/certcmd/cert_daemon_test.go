@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/big"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -262,5 +263,56 @@ func TestFirstIssuanceWaitsForCluster(t *testing.T) {
 			t.Errorf("got %v with request ids %v and %d attempts left, want %v", err, ids, len(results), last)
 		}
 		cancel()
+	}
+}
+
+func TestDaemonWaitsForALongerChain(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, c := range map[string]struct {
+		ttl        time.Duration // of the first certificate; its chain ends after ten days
+		extendedIn time.Duration
+		renewals   int
+	}{
+		"expires with its CA":               {10 * day, 9 * day, 1},
+		"CA is renewed at the last moment":  {10 * day, 10*day - 3*time.Minute, 1},
+		"outlasts its root":                 {30 * day, 2 * day, 1},
+		"outlasts its root, and is overdue": {12 * day, 9 * day, 1},
+		"chain is never renewed":            {10 * day, 100 * day, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := newUpkeep(t, c.ttl, 2.0/3)
+			var log strings.Builder
+			u.log = slog.New(slog.NewTextHandler(&log, nil))
+			first, chainEnd, extendedAt := u.cert, u.at.Add(10*day), u.at.Add(c.extendedIn)
+			u.ttl = 30 * day
+			u.end = chainEnd.Add(-time.Second)
+			u.info = func(context.Context, *renewable) (*wire.RenewalInfo, error) {
+				info := new(wire.RenewalInfo)
+				if u.cert != first {
+					return info, nil
+				}
+				outlasts := first.NotAfter.After(chainEnd)
+				if outlasts {
+					info.Deadline = &wire.ChainDeadline{At: wire.AsTime(chainEnd)}
+				}
+				if u.at.Before(extendedAt) {
+					info.WaitReason = "the chain is too short"
+				} else if outlasts {
+					info.RenewEarlyAt = wire.AsTime(extendedAt)
+				}
+				return info, nil
+			}
+			if err := u.live(); err != nil || len(u.renewed) != c.renewals {
+				t.Fatalf("renewed at %v, %v; want %d renewals", u.renewed, err, c.renewals)
+			}
+			for _, at := range u.renewed {
+				if at.Before(extendedAt) || at.Sub(extendedAt) > renewalInfoInterval {
+					t.Errorf("renewed at %s, and the chain at %s", at, extendedAt)
+				}
+			}
+			if waited := c.extendedIn > 7*day; strings.Contains(log.String(), "the chain is too short") != waited {
+				t.Errorf("the log should have the reason: %t", waited)
+			}
+		})
 	}
 }

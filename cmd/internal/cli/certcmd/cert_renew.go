@@ -37,7 +37,8 @@ func newCmdCertRenew() *cmdutil.Command {
 			needed unless its names depend on the claims of a JWT, or a person requested it with single
 			sign-on. With --renew-at or --daemon, the command renews early if a CA in the
 			certificate's chain has been revoked or withdrawn. It also renews early if one of those
-			CAs can no longer sign CRLs, for example because its key is lost.
+			CAs can no longer sign CRLs, for example because its key is lost. If the chain expires
+			first, it renews once the issuer has a longer chain, and waits while it has none.
 
 			Only the certificate and its chain change. The file keeps its other contents, its owner
 			and its permissions. If that is not possible, the command fails before it sends a request.
@@ -49,7 +50,8 @@ func newCmdCertRenew() *cmdutil.Command {
 			The cluster has no record of some certificates. This can happen after a restore or a CA
 			import, or if the profile has store = false. To renew such a certificate, you must also
 			authenticate as a user or service that may request the names in it. The command renews
-			such a certificate early only once its chain has stopped verifying.
+			such a certificate early only once its chain has stopped verifying, or if its CA has
+			replaced a chain that expires.
 
 			The --exec command runs without a shell. It receives the certificate's path in the
 			environment variable CHANCERY_CERT_FILE. If the --exec command fails, the next 'chancery
@@ -130,8 +132,13 @@ func (r *renewer) start(s *cmdutil.Session) error {
 		due = r.advance(s.Ctx, cert, dueAt(cert, r.share))
 	}
 	if r.now().Before(due) {
-		s.Receiptf("%s: not due for renewal until %s", r.file, due.UTC().Format(time.RFC3339))
-		s.Announce(&output.Summary{Sentence: "Nothing was changed: " + r.file + " is due for renewal " + output.Relative(due) + "."})
+		if why := r.advice.waitReason; why != "" && !r.now().Before(dueAt(cert, r.share)) {
+			s.Receiptf("%s: not renewed: %s", r.file, why)
+			s.Announce(&output.Summary{Sentence: "Nothing was changed: " + why + "."})
+		} else {
+			s.Receiptf("%s: not due for renewal until %s", r.file, due.UTC().Format(time.RFC3339))
+			s.Announce(&output.Summary{Sentence: "Nothing was changed: " + r.file + " is due for renewal " + output.Relative(due) + "."})
+		}
 		if hasExec(s) && d.isSet() {
 			return d.reload(s.Ctx, r.loaded)
 		}

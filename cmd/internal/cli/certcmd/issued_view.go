@@ -34,6 +34,10 @@ func writtenView(s *cmdutil.Session, c *wire.IssuedCertificate, certFile, keyFil
 	v.AddField("root file", fileName(rootFile))
 
 	v.Summary = issuedSummary(s, cmp.Or(shortList(names), c.Subject, "serial "+c.Serial), c.NotAfter)
+	if d := c.Deadline; d != nil {
+		v.AddField("verifies until", formatDeadline(d))
+		v.Summary.Warn("It stops verifying " + output.Relative(d.At.Time()) + ", when a CA certificate in its chain expires. To see which: " + chainHint)
+	}
 	if cmdutil.IsPKCS12(certFile) {
 		v.Summary.AddField("Certificate and key", certFile)
 	} else {

@@ -46,7 +46,7 @@ func newCmdIssuerList() *cmdutil.Command {
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},
-		Run: cmdutil.ListAction((*client.Client).Issuers, output.View{Columns: 6, Header: []string{"NAME", "KIND", "PARENT", "CA CERTIFICATES", "ISSUED", "ON CRL", "ALG", "OWNER", "CUSTODY", "PROVENANCE", "HOLDERS"}}, issuerCells),
+		Run: cmdutil.ListAction((*client.Client).Issuers, output.View{Columns: 6, Header: []string{"NAME", "KIND", "PARENT", "CA CERTIFICATES", "ISSUED", "ON CRL", "ALG", "OWNER", "CUSTODY", "PROVENANCE", "HOLDERS", "CHAIN EXPIRES"}}, issuerCells),
 	}
 }
 
@@ -79,7 +79,22 @@ func issuerCells(is wire.Issuer) []string {
 		}
 	}
 	return []string{is.Name, string(is.Kind), output.OrDash(is.Parent), fmt.Sprintf("%d/%d", certified, len(is.Instances)), fmt.Sprint(issued), fmt.Sprint(listed), is.Alg, is.Owner,
-		string(is.Custody), string(is.Provenance), strings.Join(is.Holders, " ")}
+		string(is.Custody), string(is.Provenance), strings.Join(is.Holders, " "), chainExpiresCell(is)}
+}
+
+// chainExpiresCell returns the first expiry in the chains of the key pairs that an issuer signs with.
+func chainExpiresCell(is wire.Issuer) string {
+	var ends []wire.Time
+	for _, i := range is.Instances {
+		signs := i.State == lifecycle.Active.String() && i.Condition == lifecycle.Ready && i.Revocation == nil
+		if signs && i.ChainNotAfter != 0 {
+			ends = append(ends, i.ChainNotAfter)
+		}
+	}
+	if len(ends) == 0 {
+		return "-"
+	}
+	return output.Time(slices.Min(ends))
 }
 
 func newCmdIssuerShow() *cmdutil.Command {
@@ -136,6 +151,9 @@ func showIssuer(s *cmdutil.Session) error {
 		text := "no CA certificate yet"
 		if i.Subject != "" {
 			text = fmt.Sprintf("%s until %s, %d issued, %d on CRL %d", i.Subject, output.Time(i.NotAfter), i.Issued, i.OnCRL, i.CRLNumber)
+		}
+		if i.ChainNotAfter != 0 && i.ChainNotAfter < i.NotAfter {
+			text += ", but its chain expires at " + output.Time(i.ChainNotAfter)
 		}
 		if i.Revocation != nil {
 			text += fmt.Sprintf(", revoked %s (%s)", output.Time(i.Revocation.At), i.Revocation.Reason)
