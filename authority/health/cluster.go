@@ -165,25 +165,6 @@ func (p *problems) log() {
 // agrees.
 const checkpointSlack = 1000
 
-// endingWithin is the time within which a late certificate expires that is a problem.
-const endingWithin = 3 * lifecycle.Day
-
-// certificates reports certificates that expire soon and should have been renewed.
-func (p *problems) certificates() {
-	count, names := p.LateCertificates(p.Now.Add(endingWithin))
-	if count == 0 {
-		return
-	}
-	named, ends, them := strings.Join(names, ", "), "certificates end", "them"
-	if count == 1 {
-		ends, them = "certificate ends", "it"
-	}
-	if count > len(names) {
-		named += ", ..."
-	}
-	p.add(warning, codeCertificatesEnding, "", "chancery cert list --status late", "%d %s within three days and nobody has renewed %s: %s", count, ends, them, named)
-}
-
 // Quorum counts the voters. Removed nodes do not count.
 type Quorum struct {
 	Voters, Reachable, CanLose int

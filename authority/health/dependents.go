@@ -134,18 +134,3 @@ func (d *Dependents) findUnrenewed(v *Validity, id searchID, inputs string, limi
 	d.searches[id] = s
 	return nil, s.complete
 }
-
-// Reissued reports whether another certificate of the same kind, SSH or X.509, covers all names of
-// cert and verifies for longer. Many clients order a new certificate without marking it as a renewal.
-func (v *Validity) Reissued(cert *lifecycle.Certificate) (bool, error) {
-	names, end := cert.Names(), max(v.End(cert), v.cluster.Now)
-	if len(names) == 0 {
-		return false, nil
-	}
-	page, err := v.cluster.View.FindCertificates(state.CertQuery{Name: names[0], States: []lifecycle.CertState{lifecycle.CertIssued}, From: end + 1, Limit: 20})
-	return slices.ContainsFunc(page.Certificates, func(other *lifecycle.Certificate) bool {
-		covered := other.Names()
-		newer := other.NotAfter > cert.NotAfter || other.Index > cert.Index
-		return newer && other.SSH() == cert.SSH() && v.End(other) > end && !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(covered, name) })
-	}), err
-}

@@ -38,9 +38,9 @@ func DistrustImpact(view *state.View, now lifecycle.Instant, cas []*lifecycle.CA
 				if !planned(v.Deadline(cert)) {
 					continue
 				}
-				if reissued, err := v.Reissued(cert); err != nil {
+				if r, err := v.RenewalOf(cert); err != nil {
 					return impact, err
-				} else if !reissued {
+				} else if !r.Replaced {
 					impact.Count, impact.Example = impact.Count+1, cert
 				}
 			}

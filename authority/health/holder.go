@@ -47,7 +47,8 @@ type Cluster struct {
 	// If Served is nil, every CRL in the state counts as served.
 	Served func(kid string, shard uint64) ServedCRL
 
-	Lists *RevocationLists // nil reads the revoked certificates for each use
+	Lists   *RevocationLists // nil reads the revoked certificates for each use
+	Archive *ArchiveCache    // nil reads the archived certificates for each use
 }
 
 // Holder is a node that has, or had, the private key of a kid.

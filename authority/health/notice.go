@@ -20,7 +20,7 @@ const teamsGuide = "docs/guides/teams.md#give-a-team-its-own-ca"
 // that give a team more than it should have. They may be intended.
 func (s Status) Notices() []Finding {
 	p := &problems{Status: s}
-	p.run(AboutCertificates, p.delegatedProfiles)
+	p.run(AboutCertificates, p.delegatedProfiles, p.certificateNotices)
 	p.run(AboutPrincipals, p.teamCAs, p.teamHeldKeys, p.teamRules, p.postponedRaise)
 	p.run(AboutCluster, func() { p.unconfirmedKeys(false) })
 	p.run(AboutCluster, p.missingRegions)

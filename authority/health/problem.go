@@ -112,6 +112,10 @@ const (
 	codeRaisePostponed   Code = "raise_postponed"
 	codeRegionMissing    Code = "region_missing"
 
+	codeCertificatesLate    Code = "certificates_late"
+	codeCertificatesExpired Code = "certificates_expired"
+	codeRenewalsUnknown     Code = "renewals_unknown"
+
 	codeLeakedCertificateTrusted Code = "leaked_certificate_trusted"
 )
 

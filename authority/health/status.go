@@ -22,8 +22,10 @@ type Status struct {
 	FenceLimit    lifecycle.Milliseconds // how long a fence may stay open
 	FenceWaitsFor map[uint64][]string    // names of the pending nodes, by the index of the fence
 
-	// LateCertificates counts the certificates that are overdue for renewal and expire by until, and
-	// names the first few.
+	// Endings returns the result of Cluster.Endings, which the caller may cache.
+	Endings func() (Endings, error)
+	// LateCertificates is used only if Endings is nil. It counts the certificates that are overdue for
+	// renewal and expire by until, and names the first few.
 	LateCertificates func(until lifecycle.Instant) (count int, names []string)
 	// Readable reports whether a finding about a node or fence may name a key. Nil hides every key.
 	Readable func(lifecycle.KeyID) bool

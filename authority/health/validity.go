@@ -81,6 +81,7 @@ type Validity struct {
 	current map[string][]state.CALink
 	history map[string][]state.CALink
 	err     error
+	derived *successions // nil until it is needed
 
 	permanent        bool                // see NewPermanentValidity
 	onlyExpiredRoots bool                // see newFailureValidity
@@ -329,18 +330,6 @@ func (v *Validity) hasBetterCA(issuer lifecycle.KeyID, d *Deadline) bool {
 		}
 	}
 	return false
-}
-
-// Late reports whether cert should already have been renewed. Unlike EarlyRenewal it also
-// covers deadlines that a renewal alone cannot avoid.
-func (v *Validity) Late(cert *lifecycle.Certificate) bool {
-	now := v.cluster.Now
-	if d := v.Deadline(cert); d != nil && cert.ToRenew() && now <= cert.NotAfter {
-		if d.Cause != CRLOverdue || now >= lifecycle.RenewAfter(d.Since, d.At) {
-			return true
-		}
-	}
-	return cert.Late(now)
 }
 
 // CARevocation returns the permanent revocation of the CA with this kid, or nil. A revocation

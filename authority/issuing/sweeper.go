@@ -126,7 +126,7 @@ func Due(v *state.View, now lifecycle.Instant, prune bool) (bodies []command.Bod
 			bodies = append(bodies, &command.PruneRevoked{Serials: old})
 		}
 	}
-	if w, err := v.Warning(now); err != nil {
+	if w, err := expiryWarning(v, now); err != nil {
 		failed = cmp.Or(failed, err)
 	} else if w != nil {
 		bodies = append(bodies, w)

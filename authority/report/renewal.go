@@ -34,6 +34,15 @@ type Renewal struct {
 	LateAt lifecycle.Instant
 }
 
+// LateAfter returns when a certificate or token with this lifetime is late: after two thirds of it, when
+// clients renew, and a grace period of another tenth for their timers and random delays.
+func LateAfter(from, until lifecycle.Instant) lifecycle.Instant {
+	return lifecycle.RenewAfter(from, until) + (until-from)/10
+}
+
+// confirmationLate is how long before its date an owner's confirmation is late.
+const confirmationLate = 7 * lifecycle.Day
+
 // TokenRenewals returns the valid API tokens among tokens. Logins, console sessions and ACME accounts need no renewal.
 func TokenRenewals(v *state.View, tokens []*lifecycle.Token, now lifecycle.Instant) (all []Renewal) {
 	for _, t := range tokens {
@@ -44,6 +53,10 @@ func TokenRenewals(v *state.View, tokens []*lifecycle.Token, now lifecycle.Insta
 			continue
 		}
 		r := Renewal{Due: t.ExpiresAt, Kind: RenewToken, Name: t.Principal, ID: t.ID, Owner: t.Created.By, Action: "chancery token create " + t.Principal}
+		r.LateAt = LateAfter(t.Created.At, t.ExpiresAt)
+		if t.ExpiresAt <= t.Created.At.Add(lifecycle.Day) { // it is for one job, and is no longer listed by then
+			r.LateAt = t.ExpiresAt
+		}
 		if v.Consumer(t.Principal) != nil {
 			r.Action = "chancery consumer register " + t.Principal + " --again --out FILE"
 		}
@@ -57,13 +70,14 @@ func KeyRenewals(v *state.View, k *lifecycle.Key) (all []Renewal) {
 	name := string(k.ID)
 	versions := slices.DeleteFunc(v.Versions(k.ID), func(ver *lifecycle.Version) bool { return !maySignLater(ver) })
 	if len(versions) > 0 && k.ConfirmBy != 0 {
-		all = append(all, Renewal{Due: k.ConfirmBy, Kind: RenewConfirmation, Name: name, Owner: k.Owner, Action: "chancery key confirm " + name + " --reason TEXT"})
+		all = append(all, Renewal{Due: k.ConfirmBy, Kind: RenewConfirmation, Name: name, Owner: k.Owner, Action: "chancery key confirm " + name + " --reason TEXT",
+			LateAt: k.ConfirmBy.Add(-confirmationLate)})
 	}
 	for _, ver := range versions {
 		for _, i := range v.PublicKeys(ver) {
 			if i.Certificate != nil && i.Certificate.Imported() {
 				all = append(all, Renewal{Due: i.Certificate.NotAfter, Kind: RenewCertificate, Name: name, ID: i.KID, Owner: k.Owner,
-					Action: "import a new key with its certificate: docs/guides/key-custody.md"})
+					Action: "import a new key with its certificate: docs/guides/key-custody.md", LateAt: LateAfter(i.Certificate.NotBefore, i.Certificate.NotAfter)})
 			}
 		}
 	}

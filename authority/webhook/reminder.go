@@ -26,7 +26,7 @@ func (r *slackRunner) sendReminders(ctx context.Context) error {
 			return fmt.Errorf("collect %s: %w", topic.Kind, err)
 		}
 		switch {
-		case !summary.Empty() && !summary.AlreadySent(&r.hook, last, now):
+		case !summary.Empty() && !summary.AlreadySent(&r.hook, last, now) && !topic.MayWait(&r.hook, &summary, last, now):
 			if err := r.post(ctx, reminderMessage(v, &r.hook, topic, summary, now)); err != nil {
 				return err
 			}

@@ -34,6 +34,8 @@ type CertQuery struct {
 	Limit     int               // of the page; 0 = DefaultCertPage, at most MaxCertPage
 
 	OtherNames []string // other spellings of Name, any of which may match instead
+
+	RenewalDue lifecycle.Instant // two thirds of its lifetime have passed by then; 0 = any
 }
 
 // HasName reports whether one of a certificate's names matches the query, or the query has no name.
@@ -286,6 +288,7 @@ func (f *finder) fits(c *lifecycle.Certificate) bool {
 		q.From != 0 && c.NotAfter < q.From,
 		q.To != 0 && c.NotAfter > q.To,
 		q.Late != 0 && !c.Late(q.Late),
+		q.RenewalDue != 0 && q.RenewalDue < lifecycle.RenewAfter(c.NotBefore, c.NotAfter),
 		q.ToRenew && !c.ToRenew():
 		return false
 	}

@@ -145,7 +145,10 @@ type API struct {
 	streams      streams
 	caDependents health.Dependents
 	revokedLists health.RevocationLists
-	endings      cached[endings]
+	archive      health.ArchiveCache
+	endings      cached[health.Endings]
+	lateCerts    cached[dueCertificates]
+	dueCerts     cached[dueCertificates]
 	keyProblems  cached[health.KeyScan]
 	calendar     cached[wire.Calendar] // of the usual time range: consoles ask for it again and again
 	certCounts   cached[certificateCounts]

@@ -171,7 +171,11 @@ func (c *call) showCertificate() (any, error) {
 	if imported != nil {
 		return c.showImported(imported)
 	}
-	w := c.certificate(row)
+	renewal, err := c.validity().RenewalOf(row)
+	if err != nil {
+		return nil, err
+	}
+	w := c.certificate(row, renewal)
 	w.Position, w.AsOf = new(transport.Position(c.snap.Position())), wire.AsTime(c.snap.AsOf)
 	der, err := c.certificateDER(row)
 	if err != nil || der == nil {
@@ -220,7 +224,7 @@ func first(list []string) string {
 	return list[0]
 }
 
-func (c *call) certificate(row *lifecycle.Certificate) wire.Certificate {
+func (c *call) certificate(row *lifecycle.Certificate, renewal health.CertificateRenewal) wire.Certificate {
 	w := wire.Certificate{Serial: row.Serial.String(), Issuer: string(row.Issuer), IssuerKID: row.IssuerKID, IssuerNode: nodeName(c.snap.View, row.Node),
 		Profile: row.Profile, SAN: wire.SAN{DNS: notNil(row.DNS), IP: notNil(row.IPs), URI: notNil(row.URIs), Email: notNil(row.Emails), Login: row.Logins, Host: row.Hosts, UPN: row.UPNs}, CA: row.CA, Instance: row.Instance,
 		NotBefore: wire.Time(row.NotBefore), NotAfter: wire.Time(row.NotAfter), RenewAfter: renewAfter(row.Serial, row.NotBefore, row.NotAfter),
@@ -240,6 +244,10 @@ func (c *call) certificate(row *lifecycle.Certificate) wire.Certificate {
 	if row.ReplacedBy != nil {
 		w.ReplacedBy = wire.Text(row.ReplacedBy.String())
 	}
+	if renewal.Successor != nil {
+		w.Successor = wire.Text(renewal.Successor.String())
+	}
+	w.Late = renewal.Late
 	return w
 }
 
@@ -312,18 +320,18 @@ func (c *call) listCertificates() (any, error) {
 	if !after.IsZero() {
 		q.From = max(q.From, lifecycle.Instant(after.UnixMilli()))
 	}
-	onlyLate := q.Late != 0
-	if onlyLate && len(c.validity().Failing()) > 0 {
-		q.Late, q.ToRenew = 0, true // the query knows only each certificate's own dates
+	onlyLate := c.query.Get(wire.QueryState) == wire.CertificateLate
+	if onlyLate && len(c.validity().Failing()) == 0 { // the query knows only each certificate's own dates
+		q.RenewalDue = c.now()
 	}
 	var page state.CertPage
 	if !strings.HasPrefix(q.Cursor, importedCursor) {
 		page, err = c.findByEnd(q)
 	}
-	if err == nil && onlyLate {
-		page.Certificates, err = c.filterLate(page.Certificates)
-	}
 	list, err := c.foundCertificates(page, err)
+	if q.ToRenew {
+		list.Items = slices.DeleteFunc(list.Items, func(w wire.Certificate) bool { return w.Successor != "" || (onlyLate && !w.Late) })
+	}
 	if err == nil && list.Next == "" {
 		err = c.appendImported(&list, q, onlyLate)
 	}
@@ -363,10 +371,8 @@ func ofStatus(q *state.CertQuery, status string, now lifecycle.Instant) error {
 	case "":
 	case wire.Good:
 		q.States, q.From = []lifecycle.CertState{lifecycle.CertIssued}, now
-	case wire.CertificateCurrent:
+	case wire.CertificateCurrent, wire.CertificateLate: // listCertificates omits the rest
 		q.States, q.From, q.ToRenew = []lifecycle.CertState{lifecycle.CertIssued}, now, true
-	case wire.CertificateLate:
-		q.States, q.From, q.Late = []lifecycle.CertState{lifecycle.CertIssued}, now, now
 	case wire.CertificateOnHold:
 		q.States, q.From = []lifecycle.CertState{lifecycle.CertHeld}, now
 	case "expired":
@@ -432,11 +438,19 @@ func (c *call) foundCertificates(page state.CertPage, failed error) (list wire.L
 	if failed != nil {
 		return list, failed
 	}
-	items, late := []wire.Certificate{}, c.late(page.Certificates)
+	items := []wire.Certificate{}
+	var warnings []string
 	for _, row := range page.Certificates {
-		w := c.certificate(row)
-		w.Late = late[row.Serial]
-		items = append(items, w)
+		renewal, err := c.validity().RenewalOf(row)
+		if err != nil {
+			return list, err
+		}
+		items = append(items, c.certificate(row, renewal))
+		if warning := renewal.Warning(); warning != "" && !slices.Contains(warnings, warning) {
+			warnings = append(warnings, warning)
+		}
 	}
-	return listOf(c, items, wire.Text(page.Next)), nil
+	list = listOf(c, items, wire.Text(page.Next))
+	list.Warnings = append(list.Warnings, warnings...)
+	return list, nil
 }

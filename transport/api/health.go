@@ -17,7 +17,7 @@ import (
 
 // localHealth describes the cluster without contacting other nodes.
 func (c *call) localHealth(v *state.View) health.Cluster {
-	h := health.Cluster{View: v, Now: c.now(), Lists: &c.revokedLists}
+	h := health.Cluster{View: v, Now: c.now(), Lists: &c.revokedLists, Archive: &c.archive}
 	if c.CRLs != nil {
 		h.Served = c.CRLs.Served
 	}

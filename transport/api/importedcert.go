@@ -91,10 +91,9 @@ func (c *call) splitImported(issuer string, serials []string) (imported []author
 	return imported, rest, nil
 }
 
-func (c *call) importedCertificate(imported *state.Imported, row *lifecycle.Certificate) wire.Certificate {
-	w, sum := c.certificate(row), sha256.Sum256(imported.DER)
+func (c *call) importedCertificate(imported *state.Imported, row *lifecycle.Certificate, renewal health.CertificateRenewal) wire.Certificate {
+	w, sum := c.certificate(row, renewal), sha256.Sum256(imported.DER)
 	w.Serial, w.Imported, w.FingerprintSHA256 = string(imported.ID.Serial), true, hex.EncodeToString(sum[:])
-	w.Late = c.validity().Late(row) && !c.hasSuccessor(row)
 	return w
 }
 
@@ -103,7 +102,11 @@ func (c *call) showImported(imported *state.Imported) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := c.importedCertificate(imported, row)
+	renewal, err := c.validity().RenewalOfImported(row)
+	if err != nil {
+		return nil, err
+	}
+	w := c.importedCertificate(imported, row, renewal)
 	w.Position, w.AsOf = new(transport.Position(c.snap.Position())), wire.AsTime(c.snap.AsOf)
 	below, root := pathPEM(issuing.Chain(c.snap.View, c.snap.CACertByKID(row.IssuerKID)))
 	w.PEM, w.ChainPEM = pemOf(imported.DER), below+root
@@ -128,7 +131,11 @@ func (c *call) importedOf(serials []string) (items []wire.Certificate, rest []st
 			if err != nil {
 				return nil, nil, err
 			}
-			items = append(items, c.importedCertificate(imported, row))
+			renewal, err := c.validity().RenewalOfImported(row)
+			if err != nil {
+				return nil, nil, err
+			}
+			items = append(items, c.importedCertificate(imported, row, renewal))
 		}
 		_, notOwn := lifecycle.ParseSerial(text)
 		if _, invalid := wire.ParseAnySerial(text); notOwn == nil || invalid != nil {
@@ -182,13 +189,16 @@ func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQue
 			if err != nil {
 				return err
 			}
-			if matchesImported(&q, row) && c.endsWithin(row, endsAfter, endsBefore) {
-				if q.ToRenew && c.hasSuccessor(row) {
-					continue
-				}
-				if w := c.importedCertificate(imported, row); w.Late || !onlyLate {
-					list.Items = append(list.Items, w)
-				}
+			if !matchesImported(&q, row) || !c.endsWithin(row, endsAfter, endsBefore) {
+				continue
+			}
+			renewal, err := c.validity().RenewalOfImported(row)
+			if err != nil {
+				return err
+			}
+			omitted := (q.ToRenew && renewal.Replaced) || (onlyLate && !renewal.Late)
+			if !omitted {
+				list.Items = append(list.Items, c.importedCertificate(imported, row, renewal))
 			}
 		}
 	}

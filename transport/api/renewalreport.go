@@ -1,19 +1,20 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/authority/report"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func init() {
-	declare(reading[wire.List[wire.DueRenewal]]("report.renewals", wire.PathRenewalReport, "List the roots, CAs, CRLs, tokens and confirmations to renew, earliest first", (*call).listRenewals,
-		with(paged, wire.QueryExpires)...).omits("the tokens and keys of others", access.TokenEdit))
+	declare(reading[wire.List[wire.DueRenewal]]("report.renewals", wire.PathRenewalReport,
+		"List the roots, CAs, CRLs, tokens and confirmations to renew, earliest first; state=current adds certificates, and state=late selects from all of them", (*call).listRenewals,
+		with(paged, wire.QueryExpires, wire.QueryState)...).omits("the tokens and keys of others", access.TokenEdit).forConsole())
 }
 
 func (c *call) listRenewals() (any, error) {
@@ -21,30 +22,69 @@ func (c *call) listRenewals() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	v, now := c.snap.View, c.now()
-	until := now.Add(calendarSpan)
-	if !before.IsZero() {
-		until = instantOf(before)
+	state := c.query.Get(wire.QueryState)
+	if state != "" && state != wire.CertificateCurrent && state != wire.CertificateLate {
+		return nil, wire.Errorf(wire.Invalid, "state: %.40q is neither current nor late", state)
 	}
-	all, warnings, err := report.CARenewals(v, now) // every role may read all issuers
+	h := c.localHealth(c.snap.View)
+	q := health.RenewalQuery{Until: instantOf(before), OnlyLate: state == wire.CertificateLate,
+		CAs: true, Tokens: c.Service.Tokens(h.View, c.caller), Keys: c.readsKey} // every role may read all issuers
+	if q.Until == 0 && !q.OnlyLate {
+		q.Until = h.Now.Add(calendarSpan)
+	}
+	due, err := h.Renewals(c.r.Context(), q)
 	if err != nil {
 		return nil, err
 	}
-	all = append(all, report.TokenRenewals(v, c.Service.Tokens(v, c.caller), now)...)
-	v.EachKey("", func(k *lifecycle.Key) bool {
-		if c.readsKey(k.ID) {
-			all = append(all, report.KeyRenewals(v, k)...)
+	all, warnings := withCursors(due.Items), due.CAWarnings
+	if state != "" {
+		certs, err := c.dueCertificates(h, q)
+		if err != nil {
+			return nil, err
 		}
-		return true
-	})
-	due := map[string]wire.DueRenewal{} // by cursor, which also removes duplicates
-	for _, r := range all {
-		if r.Due <= until {
-			cursor := fmt.Sprintf("%016x/%s/%s/%s", int64(r.Due), r.Kind, r.Name, r.ID)
-			due[cursor] = wire.DueRenewal{Due: wire.Time(r.Due), Kind: string(r.Kind), Name: r.Name, ID: wire.Text(r.ID), Owner: r.Owner, Action: r.Action}
-		}
+		all, warnings = append(all, certs.items...), append(warnings, certs.warnings...)
 	}
-	l, err := pageOf(c, slices.Sorted(maps.Keys(due)), func(cursor string) string { return cursor }, func(cursor string) wire.DueRenewal { return due[cursor] })
+	slices.SortStableFunc(all, func(a, b pagedRenewal) int { return cmp.Compare(a.cursor, b.cursor) })
+	all = slices.CompactFunc(all, func(a, b pagedRenewal) bool { return a.cursor == b.cursor })
+	l, err := pageOf(c, all, func(r pagedRenewal) string { return r.cursor }, func(r pagedRenewal) wire.DueRenewal { return r.DueRenewal })
 	l.Warnings = append(l.Warnings, warnings...)
 	return l, err
+}
+
+type pagedRenewal struct {
+	wire.DueRenewal
+	cursor string
+}
+
+func withCursors(all []health.Renewal) []pagedRenewal {
+	items := make([]pagedRenewal, len(all))
+	for i, r := range all {
+		items[i].cursor = fmt.Sprintf("%016x/%s/%s/%s", int64(r.Due), r.Kind, r.Name, r.ID)
+		items[i].DueRenewal = wire.DueRenewal{Due: wire.Time(r.Due), Kind: string(r.Kind), Name: r.Name, ID: wire.Text(r.ID), Owner: r.Owner, Action: r.Action, Late: r.Late}
+	}
+	return items
+}
+
+// dueCertificates is the part of the report that is costly, and the same for all callers.
+type dueCertificates struct {
+	until    lifecycle.Instant
+	items    []pagedRenewal
+	warnings []string
+}
+
+func (c *call) dueCertificates(h health.Cluster, q health.RenewalQuery) (dueCertificates, error) {
+	cache := &c.dueCerts
+	if q.OnlyLate {
+		cache = &c.lateCerts
+	}
+	search := func() (dueCertificates, int, error) {
+		due, err := h.Renewals(c.r.Context(), health.RenewalQuery{Until: q.Until, OnlyLate: q.OnlyLate, Certificates: true})
+		return dueCertificates{q.Until, withCursors(due.Items), due.Warnings}, due.Rows, err
+	}
+	cache.evictIf(func(of dueCertificates) bool { return of.until != q.Until })
+	found, err := cache.get(c, h.Now, search)
+	if err == nil && found.until != q.Until { // a simultaneous request has filled the cache
+		found, _, err = search()
+	}
+	return found, err
 }

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
@@ -83,7 +83,7 @@ func (c *call) statusInput(ctx context.Context, mayRead func(lifecycle.KeyID) bo
 	c.outages = known.Outages(c.snap.View)
 	l, bounds, fences := c.Service.Ledger(), authority.BoundsOf(c.snap.View), c.openFences(mayRead)
 	s := health.Status{Cluster: c.liveHealth(c.snap.View), Known: known, Self: l.NodeID(), SelfName: c.Node, Leader: l.Leadership().Leader,
-		Keys: c.scanKeys(), Dependents: &c.caDependents, LateCertificates: c.lateCertificates, Readable: mayRead,
+		Keys: c.scanKeys(), Dependents: &c.caDependents, Endings: sync.OnceValues(func() (health.Endings, error) { return c.endingCertificates(ctx) }), Readable: mayRead,
 		FenceLimit: bounds.Fenced + bounds.Election, FenceWaitsFor: map[uint64][]string{}}
 	for _, f := range fences {
 		s.FenceWaitsFor[f.Index] = f.WaitsFor
@@ -148,44 +148,12 @@ func (c *call) scanKeys() health.KeyScan {
 	return of
 }
 
-// endings are the certificates that expire soon without having been renewed.
-type endings struct {
-	count int
-	names []string // of the first ones
-}
-
-// lateCertificates implements health.Status.LateCertificates with the calendar's search.
-func (c *call) lateCertificates(until lifecycle.Instant) (count int, names []string) {
-	soon, err := c.endings.get(c, c.now(), func() (endings, int, error) { return c.endingSoon(until) })
+func (c *call) endingCertificates(ctx context.Context) (health.Endings, error) {
+	h := c.localHealth(c.snap.View)
+	// The poll of the nodes may have used up the deadline, which must not count as a read error.
+	found, err := c.endings.get(c, h.Now, func() (health.Endings, int, error) { return h.Endings(context.WithoutCancel(ctx)) })
 	if err != nil {
 		c.Logger.Warn("look for certificates that end soon", "err", err)
-		return 0, nil
 	}
-	return soon.count, soon.names
-}
-
-func (c *call) endingSoon(until lifecycle.Instant) (soon endings, rows int, err error) {
-	ending, rows, err := c.endingUntil(until)
-	if err != nil {
-		return soon, rows, err
-	}
-	ending = slices.DeleteFunc(ending, func(e toRenew) bool { return !e.late })
-	soon.count = len(ending)
-	first, err := c.firstOf(ending)
-	for _, cert := range first {
-		soon.names = append(soon.names, cert.Name)
-	}
-	if err != nil {
-		return soon, rows, err
-	}
-	imported, read, err := c.importedEnding(until, nil)
-	for _, cert := range imported {
-		if !cert.Late {
-			continue
-		}
-		if soon.count++; len(soon.names) < calendarFirst {
-			soon.names = append(soon.names, cert.Name)
-		}
-	}
-	return soon, rows + read, err
+	return found, err
 }

@@ -283,6 +283,10 @@ type Certificate struct {
 	Person    string              `json:"person,omitempty"`     // who requested it after a single sign-on
 	PersonID  lifecycle.PersonID  `json:"person_id,omitempty"`  // PROVIDER/NAME
 	PersonSub lifecycle.PersonSub `json:"person_sub,omitempty"` // PROVIDER/sub/VALUE
+
+	// Successor is the serial number of its replacement: replaced_by, or a later certificate of the same
+	// client. It is omitted for an imported certificate.
+	Successor Text `json:"successor,omitempty"`
 }
 
 // SAN lists names by kind. The four of X.509 are never nil.

@@ -87,4 +87,5 @@ type DueRenewal struct {
 	ID     Text   `json:"id"` // a kid, serial number or token ID, or the subject of a CA outside the cluster
 	Owner  string `json:"owner"`
 	Action string `json:"action"`
+	Late   bool   `json:"late"` // its regular renewal was missed, so a person has to act
 }

@@ -1,14 +1,13 @@
 package reminder
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/report"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -31,15 +30,8 @@ func (t Topic) Collect(ctx context.Context, v *state.View, now lifecycle.Instant
 		c.approvals()
 	case rotation:
 		c.rotations()
-	case renewal(report.RenewToken):
-		c.addRenewals(report.TokenRenewals(v, v.Tokens(), now))
-	case renewal(report.RenewConfirmation):
-		c.keyRenewals()
-	case renewal(report.RenewCertificate):
-		c.keyRenewals()
-		err = c.certificates(ctx)
 	default:
-		err = c.caRenewals()
+		err = c.renewals(ctx)
 	}
 	for _, w := range c.hooks {
 		s := c.summaries[w.Name]
@@ -112,87 +104,49 @@ func (c *collector) rotations() {
 	})
 }
 
-func (c *collector) keyRenewals() {
-	c.View.EachKey("", func(k *lifecycle.Key) bool {
-		c.addRenewals(report.KeyRenewals(c.View, k))
-		return true
-	})
-}
-
-func (c *collector) caRenewals() error {
-	all, unknownDates, err := report.CARenewals(c.View, c.Now)
-	if len(unknownDates) > 0 && c.kind == renewal(report.RenewRoot) {
+// renewals lists certificates and tokens only once they are late, because their clients renew most of them.
+func (c *collector) renewals(ctx context.Context) error {
+	q, allKeys := health.RenewalQuery{Until: c.until}, func(lifecycle.KeyID) bool { return true }
+	switch c.kind {
+	case renewal(report.RenewToken):
+		q.Tokens, q.OnlyLate = c.View.Tokens(), true
+	case renewal(report.RenewCertificate):
+		q.Certificates, q.Keys, q.OnlyLate = true, allKeys, true
+	case renewal(report.RenewConfirmation):
+		q.Keys = allKeys
+	default:
+		q.CAs = true
+	}
+	due, err := c.Renewals(ctx, q)
+	c.warnings = due.Warnings
+	if len(due.CAWarnings) > 0 && c.kind == renewal(report.RenewRoot) {
 		c.warnings = []string{"older copies of a root may expire earlier: chancery report renewals"}
 	}
-	c.addRenewals(all)
+	for _, r := range due.Items {
+		if renewal(r.Kind) == c.kind {
+			c.add(c.renewalItem(r))
+		}
+	}
 	return err
 }
 
-func (c *collector) addRenewals(all []report.Renewal) {
-	seen := map[report.Renewal]bool{}
-	for _, r := range all {
-		if renewal(r.Kind) != c.kind || seen[r] {
-			continue
-		}
-		seen[r] = true
-		item := Item{Name: r.Name, Owners: []string{r.Owner}, Deadline: r.Due, Next: r.Action}
-		if r.ID != "" {
-			item.Name += " (" + r.ID + ")"
-		}
-		if r.Kind == report.RenewToken {
-			item.Owners = distinct(append([]string{r.Owner, r.Name, teamLead(c.View, r.Name)}, Owners(c.View, "", r.Name)...))
-		}
-		c.add(item)
+func (c *collector) renewalItem(r health.Renewal) Item {
+	item := Item{Name: r.Name, Owners: []string{r.Owner}, Deadline: r.Due, Next: r.Action}
+	if r.ID != "" {
+		item.Name += " (" + r.ID + ")"
 	}
-}
-
-func (c *collector) certificates(ctx context.Context) error {
-	c.warnings = c.UncountedWarnings("")
-	validity := c.Validity()
-	q := state.CertQuery{From: c.Now, To: validity.LastExpiry(0, c.until), ToRenew: true, Limit: state.MaxCertPage}
-	for cert, err := range c.View.AllCertificates(q) {
-		if err := cmp.Or(err, ctx.Err()); err != nil {
-			return err
-		}
-		c.addCertificate(cert, cert.Serial.String(), validity.End(cert))
+	if r.Kind == report.RenewToken {
+		item.Owners = distinct(append([]string{r.Owner, r.Name, teamLead(c.View, r.Name)}, Owners(c.View, "", r.Name)...))
 	}
-	// The chain of an imported certificate may fail at any time before it expires.
-	var ids []lifecycle.UntrackedID
-	_, err := c.View.ImportedToRenew(c.Now, math.MaxInt64, func(id lifecycle.UntrackedID, _, _ lifecycle.Instant) { ids = append(ids, id) })
-	if err != nil {
-		return err
-	}
-	for _, id := range ids {
-		imported, err := c.View.ImportedCertificate(id)
-		if err := cmp.Or(err, ctx.Err()); err != nil {
-			return err
-		}
-		if imported == nil { // it was archived after the scan
-			continue
-		}
-		cert, _, err := health.ImportedRow(c.View, imported)
-		if err != nil {
-			return err
-		}
-		end := validity.End(cert)
-		if end > c.until {
-			continue
-		}
-		renewed, err := validity.ImportedRenewed(cert)
-		if err != nil {
-			return err
-		}
-		if !renewed {
-			c.addCertificate(cert, string(id.Serial), end)
+	if cert := r.Certificate; cert != nil {
+		item.Name, item.Owners, item.lateAt = CertificateName(cert, r.ID), CertificateOwners(c.View, cert), r.LateAt
+		switch {
+		case c.Now > cert.NotAfter: // the action says how to dismiss it
+		case cert.SSH() || cert.Account != "" || command.IsVaultRequestID(cert.RequestID): // its holder has to request a new one
+			item.Next = "chancery cert show " + r.ID
+		default:
+			item.Next = "chancery cert renew FILE --key-file KEY"
 		}
 	}
-	return validity.Err()
-}
-
-func (c *collector) addCertificate(cert *lifecycle.Certificate, serial string, end lifecycle.Instant) {
-	next := "chancery cert renew FILE --key-file KEY"
-	if cert.SSH() || cert.Account != "" { // its holder has to request a new one
-		next = "chancery cert show " + serial
-	}
-	c.add(Item{Name: CertificateName(cert, serial), Owners: CertificateOwners(c.View, cert), Deadline: end, Next: next})
+	return item
 }

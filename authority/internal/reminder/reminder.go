@@ -53,7 +53,7 @@ var Topics = []Topic{
 	{renewal(report.RenewCRL), "CRLs to import", "", lifecycle.Hour},
 	{renewal(report.RenewConfirmation), "Keys to confirm", "", lifecycle.Day},
 	{renewal(report.RenewToken), "API tokens to renew", "", lifecycle.Day},
-	{renewal(report.RenewCertificate), "Certificates to renew", "", lifecycle.Day},
+	{renewal(report.RenewCertificate), "Certificates to renew", "", listAge}, // but see MayWait,
 }
 
 // WantedBy reports whether a webhook subscribes to the topic. In Slack, the reminder about certificates
@@ -73,6 +73,20 @@ func (t Topic) TooSoon(w *lifecycle.Webhook, last lifecycle.SentReminder, now li
 	return within(last.At, now, min(t.minGap, repeatEvery(w)))
 }
 
+const (
+	// urgentWithin leaves the owner a day to act on a certificate that waits for the next daily message.
+	urgentWithin = 2 * lifecycle.Day
+	// listAge is how long before its message a cached list is assumed to have been collected, at most.
+	listAge = 5 * lifecycle.Minute
+)
+
+// MayWait reports whether a changed list of certificates can wait for the daily message. It cannot if a
+// short-lived certificate has become late since the last one, because that could expire unannounced.
+func (t Topic) MayWait(w *lifecycle.Webhook, s *Summary, last lifecycle.SentReminder, now lifecycle.Instant) bool {
+	urgent := s.lastUrgent > last.At.Add(-listAge)
+	return t.Kind == renewal(report.RenewCertificate) && !urgent && within(last.At, now, repeatEvery(w))
+}
+
 func notice(w *lifecycle.Webhook) lifecycle.Milliseconds { return cmp.Or(w.Notice, defaultNotice) }
 
 // repeatEvery is short enough that nothing passes through the notice period between two messages.
@@ -89,6 +103,8 @@ type Item struct {
 	Owners   []string
 	Deadline lifecycle.Instant // 0 = none
 	Next     string            // the command to run
+
+	lateAt lifecycle.Instant // when a certificate became late; 0 for other items
 }
 
 // A Summary describes a list of any length in bounded space.
@@ -99,6 +115,9 @@ type Summary struct {
 
 	Warnings   []string // what the list cannot cover; it is no reason to send an empty list
 	Incomplete bool     // the state could not be read, so even an empty list is sent
+
+	// lastUrgent is the latest time at which a certificate became late that had less than urgentWithin left.
+	lastUrgent lifecycle.Instant
 }
 
 // Empty reports whether the list is known to have no items.
@@ -113,6 +132,9 @@ func (s *Summary) add(item Item) {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", item.Name, item.Owners, item.Deadline))
 	s.Digest += binary.BigEndian.Uint64(sum[:])
 	s.Count++
+	if item.lateAt != 0 && item.Deadline <= item.lateAt.Add(urgentWithin) {
+		s.lastUrgent = max(s.lastUrgent, item.lateAt)
+	}
 	i, _ := slices.BinarySearchFunc(s.First, item, func(a, b Item) int {
 		return cmp.Or(cmp.Compare(a.Deadline, b.Deadline), cmp.Compare(a.Name, b.Name))
 	})

@@ -168,7 +168,7 @@ type certificateData struct {
 // certify requests the certificate and responds with it. key is nil if the caller sent a CSR.
 func (c *call) certify(o *order, key *generatedKey) error {
 	var issued wire.IssuedCertificate
-	if err := c.post(wire.Path(wire.PathIssueCertificate, c.target), o.IssueCertificate, &issued); err != nil {
+	if err := c.postOrder(wire.Path(wire.PathIssueCertificate, c.target), o.IssueCertificate, &issued); err != nil {
 		return err
 	}
 	c.warnings = append(c.warnings, issued.Warnings...)

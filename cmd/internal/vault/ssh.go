@@ -41,7 +41,7 @@ func (c *call) signSSH() error {
 		in.Logins = []string{who.Principal}
 	}
 	var cert wire.SSHCertificate
-	if err := c.post(wire.Path(wire.PathSSH, c.target), in, &cert); err != nil {
+	if err := c.postOrder(wire.Path(wire.PathSSH, c.target), in, &cert); err != nil {
 		return err
 	}
 	if in.Profile == "" {

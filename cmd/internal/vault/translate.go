@@ -7,7 +7,10 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/google/uuid"
+
 	"github.com/chancery-project/chancery/cmd/internal/inproc"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/api"
@@ -22,6 +25,21 @@ func (c *call) get(path string, out any) error {
 
 func (c *call) post(path string, in, out any) error {
 	r := c.apiRequest(http.MethodPost, path)
+	if err := inproc.SetJSON(r, in); err != nil {
+		return err
+	}
+	return c.callAPI(r, out)
+}
+
+// postOrder is post for a request for a certificate. Its ID tells the renewal report that the client
+// may renew as late as Vault's agent does.
+func (c *call) postOrder(path string, in, out any) error {
+	id, err := uuid.NewV7()
+	if err != nil {
+		return fmt.Errorf("generate a request ID: %w", err)
+	}
+	r := c.apiRequest(http.MethodPost, path)
+	r.Header[wire.HeaderRequestID] = []string{command.VaultRequestID(id.String())}
 	if err := inproc.SetJSON(r, in); err != nil {
 		return err
 	}

@@ -1,0 +1,114 @@
+package health
+
+import (
+	"context"
+	"strings"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+const (
+	// endingWithin is how soon a late certificate has to expire for status to report it.
+	endingWithin = 3 * lifecycle.Day
+	// maxEndingCompared bounds the late certificates whose names are searched in other certificates.
+	maxEndingCompared = 1000
+	namesShown        = 3
+)
+
+// Endings are the late certificates that status reports.
+type Endings struct {
+	unserved certificateNames // no other certificate has their names
+	others   certificateNames // a replica has their names, or their series of renewals is only derived
+	expired  certificateNames
+}
+
+// certificateNames counts certificates, and retains the names of the first ones.
+type certificateNames struct {
+	count int
+	first []string
+}
+
+func (n *certificateNames) add(name string) {
+	n.count++
+	if len(n.first) < namesShown {
+		n.first = append(n.first, name)
+	}
+}
+
+func (n certificateNames) String() string {
+	if n.count > len(n.first) {
+		return strings.Join(n.first, ", ") + ", ..."
+	}
+	return strings.Join(n.first, ", ")
+}
+
+// Endings selects from Renewals for Status.Endings. It also returns how many rows it has read.
+func (c Cluster) Endings(ctx context.Context) (found Endings, rows int, err error) {
+	until := c.Now.Add(endingWithin)
+	late, err := c.Renewals(ctx, RenewalQuery{Until: until, OnlyLate: true, Certificates: true})
+	if err != nil {
+		return found, late.Rows, err
+	}
+	validity, compared := c.Validity(), 0
+	for _, r := range late.Items {
+		cert, covered := r.Certificate, false
+		if c.Now > cert.NotAfter {
+			found.expired.add(r.Name)
+			continue
+		}
+		if !r.Imported && compared < maxEndingCompared {
+			compared++
+			if covered, err = validity.Reissued(cert); err != nil {
+				return found, late.Rows, err
+			}
+		}
+		switch {
+		case !covered && cert.NotAfter <= until && cert.Late(c.Now):
+			found.unserved.add(r.Name)
+		case covered || r.Deadline == nil: // the issuer's problems report the others
+			found.others.add(r.Name)
+		}
+	}
+	return found, late.Rows, nil
+}
+
+func (p *problems) endings() (Endings, error) {
+	if p.Endings != nil {
+		return p.Endings()
+	}
+	var found Endings
+	if p.LateCertificates != nil {
+		found.unserved.count, found.unserved.first = p.LateCertificates(p.Now.Add(endingWithin))
+	}
+	return found, nil
+}
+
+// certificates reports certificates that expire soon and should have been renewed.
+func (p *problems) certificates() {
+	found, _ := p.endings() // certificateNotices reports the error
+	count, ends, them := found.unserved.count, "certificates end", "them"
+	if count == 0 {
+		return
+	}
+	if count == 1 {
+		ends, them = "certificate ends", "it"
+	}
+	p.add(warning, codeCertificatesEnding, "", "chancery cert list --status late", "%d %s within three days and nobody has renewed %s: %s", count, ends, them, found.unserved)
+}
+
+func (p *problems) certificateNotices() {
+	found, err := p.endings()
+	if err != nil {
+		p.record(Problem{Code: codeRenewalsUnknown, Hint: "check this node's log and disk, or try another node",
+			Message: "this node could not read the certificates, so some may be late for renewal"}, "", err.Error())
+		return
+	}
+	if n := found.others; n.count > 0 {
+		p.add(warning, codeCertificatesLate, "", "renew or revoke them: chancery cert list --status late",
+			"certificates that their holders have not renewed expire within three days (%d): %s", n.count, n)
+	}
+	if n := found.expired; n.count > 0 {
+		p.add(warning, codeCertificatesExpired, "", "chancery report renewals; to dismiss one before 7 days have passed, "+dismissExpired,
+			"certificates that were renewed regularly have expired without a successor, and may still be served (%d): %s", n.count, n)
+	}
+}

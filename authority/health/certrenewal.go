@@ -1,0 +1,130 @@
+package health
+
+import (
+	"github.com/chancery-project/chancery/authority/report"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+const (
+	// singleUse is the lifetime below which a certificate is late only if it belongs to a series of renewals.
+	singleUse = 7 * lifecycle.Day
+	// expiredListed is how long the last certificate of a series stays late after it has expired, because
+	// a server may still present it.
+	expiredListed = 7 * lifecycle.Day
+	// vaultLatePercent is later than Vault's agent renews: after 85 to 95% of the lifetime.
+	vaultLatePercent = 96
+)
+
+// A CertificateRenewal is the answer of Cluster.Renewals for one certificate.
+type CertificateRenewal struct {
+	// Replaced is set if it has a successor. It is valid all the same.
+	Replaced bool
+	// Successor is the recorded or derived replacement. It is nil for an imported certificate.
+	Successor *lifecycle.Serial
+	// Needed is set if a client has to renew it, or should have.
+	Needed bool
+	// LateAt is when it becomes late. It is 0 if it never does.
+	LateAt lifecycle.Instant
+	Late   bool
+
+	doubt doubt // empty if there is none
+}
+
+// Warning returns why the statement about the certificate may be wrong, or "".
+func (r CertificateRenewal) Warning() string {
+	if r.doubt == doubtReplicas && !r.Late {
+		return ""
+	}
+	return string(r.doubt)
+}
+
+// RenewalOf returns whether a stored certificate has been replaced, and whether it is late.
+func (v *Validity) RenewalOf(cert *lifecycle.Certificate) (CertificateRenewal, error) {
+	if cert.ReplacedBy != nil {
+		return CertificateRenewal{Replaced: true, Successor: cert.ReplacedBy}, nil
+	}
+	if !takesPartInRenewals(cert) {
+		return CertificateRenewal{}, nil
+	}
+	all, err := v.successions()
+	if err != nil {
+		return CertificateRenewal{}, err
+	}
+	s, err := all.of(cert)
+	if err != nil {
+		return CertificateRenewal{}, err
+	}
+	if s.successor != nil {
+		r := CertificateRenewal{Replaced: true, Successor: &s.successor.Serial}
+		if s.doubt == doubtArchive && cert.IsLive(v.cluster.Now) {
+			r.doubt = s.doubt
+		}
+		return r, v.Err()
+	}
+	r := v.unreplaced(cert, s.inSeries || cert.Replaces != nil)
+	if r.Needed {
+		r.doubt = s.doubt
+	}
+	return r, v.Err()
+}
+
+// RenewalOfImported is RenewalOf for a result of ImportedRow.
+func (v *Validity) RenewalOfImported(row *lifecycle.Certificate) (CertificateRenewal, error) {
+	if renewed, err := v.ImportedRenewed(row); err != nil || renewed {
+		return CertificateRenewal{Replaced: err == nil}, err
+	}
+	return v.unreplaced(row, false), v.Err()
+}
+
+// Late reports whether cert is late unless it has a successor that its row does not record.
+//
+// Deprecated: use RenewalOf, which also searches for such a successor.
+func (v *Validity) Late(cert *lifecycle.Certificate) bool {
+	return v.unreplaced(cert, cert.Replaces != nil).Late
+}
+
+// unreplaced describes a certificate without a successor.
+func (v *Validity) unreplaced(cert *lifecycle.Certificate, inSeries bool) CertificateRenewal {
+	now, listedUntil := v.cluster.Now, cert.NotAfter
+	if inSeries {
+		listedUntil = listedUntil.Add(expiredListed)
+	}
+	if !cert.ToRenew() || !takesPartInRenewals(cert) || now > listedUntil {
+		return CertificateRenewal{}
+	}
+	r := CertificateRenewal{Needed: true}
+	if inSeries || cert.NotAfter >= cert.NotBefore.Add(singleUse) {
+		r.LateAt = regularLateAt(cert)
+	}
+	// Unlike EarlyRenewal, this covers deadlines that a renewal alone cannot avoid.
+	if d := v.Deadline(cert); d != nil {
+		at := max(min(d.Since, now), issuedAt(cert))
+		if d.Cause == CRLOverdue {
+			at = lifecycle.RenewAfter(d.Since, d.At)
+		}
+		if r.LateAt == 0 || at < r.LateAt {
+			r.LateAt = at
+		}
+	}
+	r.Late = r.LateAt != 0 && now >= r.LateAt
+	return r
+}
+
+// regularLateAt returns when every working client has renewed cert.
+func regularLateAt(cert *lifecycle.Certificate) lifecycle.Instant {
+	if command.IsVaultRequestID(cert.RequestID) {
+		return issuedAt(cert) + lifetime(cert)*vaultLatePercent/100
+	}
+	return report.LateAfter(issuedAt(cert), cert.NotAfter)
+}
+
+// issuedAt is not NotBefore, whose backdating would be much of a short lifetime.
+func issuedAt(cert *lifecycle.Certificate) lifecycle.Instant {
+	if cert.NotBefore <= cert.IssuedAt && cert.IssuedAt < cert.NotAfter {
+		return cert.IssuedAt
+	}
+	return cert.NotBefore
+}
+
+func lifetime(cert *lifecycle.Certificate) lifecycle.Instant { return cert.NotAfter - issuedAt(cert) }
