@@ -53,11 +53,8 @@ func (c *ArchiveCache) read(v *state.View) (*archived, error) {
 		version := archiveVersion{v.Position().Epoch, a.ID.Number, a.Count}
 		f := c.files[version]
 		if f == nil {
-			certs, available, err := v.CertificatesInArchive(a)
-			if err != nil {
-				return nil, err
-			}
-			if !available {
+			certs, err := v.CertificatesInArchive(a)
+			if err != nil { // a node can lack a file, and the results then have a warning
 				all.omittedUntil = max(all.omittedUntil, a.LastExpiry)
 				continue
 			}

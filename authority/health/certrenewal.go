@@ -1,6 +1,8 @@
 package health
 
 import (
+	"cmp"
+
 	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -39,7 +41,8 @@ func (r CertificateRenewal) Warning() string {
 	return string(r.doubt)
 }
 
-// RenewalOf returns whether a stored certificate has been replaced, and whether it is late.
+// RenewalOf returns whether a stored certificate has been replaced, and whether it is late. With an
+// error, it describes the certificate as not replaced.
 func (v *Validity) RenewalOf(cert *lifecycle.Certificate) (CertificateRenewal, error) {
 	if cert.ReplacedBy != nil {
 		return CertificateRenewal{Replaced: true, Successor: cert.ReplacedBy}, nil
@@ -47,13 +50,9 @@ func (v *Validity) RenewalOf(cert *lifecycle.Certificate) (CertificateRenewal, e
 	if !takesPartInRenewals(cert) {
 		return CertificateRenewal{}, nil
 	}
-	all, err := v.successions()
-	if err != nil {
-		return CertificateRenewal{}, err
-	}
-	s, err := all.of(cert)
-	if err != nil {
-		return CertificateRenewal{}, err
+	s, err := v.successionOf(cert)
+	if err = cmp.Or(err, v.Err()); err != nil {
+		return v.unreplaced(cert, cert.Replaces != nil), err
 	}
 	if s.successor != nil {
 		r := CertificateRenewal{Replaced: true, Successor: &s.successor.Serial}

@@ -320,6 +320,10 @@ var ruleCases = []ruleCase{
 	// Certificates and profiles.
 	{"certificates_ending", warns(certificates, "", "1 certificate ends within three days and nobody has renewed it: a.test\n"), lateCertificates(1)},
 	{"certificates_ending", warns(certificates, "", "2 certificates end within three days and nobody has renewed them: a.test, ...\n"), lateCertificates(2)},
+	{"certificates_late", warns(certificates, "", "within three days (1): web.test"), stoppedReplica(145)},
+	{"certificates_late", nil, stoppedReplica(140)},
+	{"certificates_expired", warns(certificates, "", "may still be served (1): web.test"), stoppedReplica(168)},
+	{"renewals_unknown", warns(certificates, "", "could not read the certificates"), unreadableCertificates},
 	{"profile_invalid", warns(certificates, "vpn", "chancery profile set vpn --file -"), setProfile(func(t *lifecycle.ProfileTerms) { t.Names = nil })},
 	{"profile_invalid", nil, setProfile(func(*lifecycle.ProfileTerms) {})},
 	{"profile_any_purpose", warns(certificates, "vpn", "including code signing"), setProfile(func(t *lifecycle.ProfileTerms) { t.ExtendedUsage = nil })},

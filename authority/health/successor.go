@@ -42,14 +42,8 @@ type succession struct {
 type successions struct {
 	validity *Validity
 	archive  *archived
-	counts   map[string]int
-	byName   map[string]*nameHistory
-}
-
-// nameHistory has the successions of the certificates that have one name.
-type nameHistory struct {
-	of          map[lifecycle.Serial]succession
-	omittedUpTo lifecycle.Instant // certificates that were issued until then were not read; 0 = all were
+	serials  map[string][]lifecycle.Serial // by name, oldest first
+	byName   map[string]map[lifecycle.Serial]succession
 }
 
 func (v *Validity) successions() (*successions, error) {
@@ -58,9 +52,17 @@ func (v *Validity) successions() (*successions, error) {
 		if err != nil {
 			return nil, err
 		}
-		v.derived = &successions{validity: v, archive: archive, counts: map[string]int{}, byName: map[string]*nameHistory{}}
+		v.derived = &successions{validity: v, archive: archive, serials: map[string][]lifecycle.Serial{}, byName: map[string]map[lifecycle.Serial]succession{}}
 	}
 	return v.derived, nil
+}
+
+func (v *Validity) successionOf(cert *lifecycle.Certificate) (succession, error) {
+	all, err := v.successions()
+	if err != nil {
+		return succession{}, err
+	}
+	return all.of(cert)
 }
 
 // takesPartInRenewals reports whether a client received cert and has to replace it. A person gets a new
@@ -90,49 +92,40 @@ func (s *successions) of(cert *lifecycle.Certificate) (succession, error) {
 	if rarest == "" {
 		return succession{}, nil
 	}
-	history, err := s.history(rarest)
-	if err != nil {
-		return succession{}, err
-	}
-	// Without the certificates of its own generation, their successors would seem free.
-	if history.omittedUpTo != 0 && issuedAt(cert)-lifetime(cert) <= history.omittedUpTo {
-		return succession{doubt: doubtTooMany}, nil
-	}
-	return history.of[cert.Serial], nil
-}
-
-func (s *successions) count(name string) (int, error) {
-	if count, ok := s.counts[name]; ok {
-		return count, nil
-	}
-	serials, err := s.validity.cluster.View.SerialsNamed(name)
-	if err != nil {
-		return 0, err
-	}
-	s.counts[name] = len(serials) + len(s.archive.named(name))
-	return s.counts[name], nil
-}
-
-func (s *successions) history(name string) (*nameHistory, error) {
-	if history := s.byName[name]; history != nil {
-		return history, nil
-	}
-	view, history := s.validity.cluster.View, &nameHistory{}
-	serials, err := view.SerialsNamed(name)
-	if err != nil {
-		return nil, err
-	}
+	serials := s.serials[rarest]
 	if excess := len(serials) - maxPerName; excess > 0 {
-		history.omittedUpTo, serials = serials[excess-1].At(), serials[excess:]
+		// Without the certificates of its own generation, their successors would seem free.
+		if issuedAt(cert)-lifetime(cert) <= serials[excess-1].At() {
+			return succession{doubt: doubtTooMany}, nil
+		}
+		serials = serials[excess:]
 	}
-	certs, err := view.CertificatesOf(serials)
-	if err != nil {
-		return nil, err
+	if s.byName[rarest] == nil {
+		certs, err := s.validity.cluster.View.CertificatesOf(serials)
+		if err != nil {
+			return succession{}, err
+		}
+		certs = slices.DeleteFunc(certs, func(cert *lifecycle.Certificate) bool { return cert == nil || !takesPartInRenewals(cert) })
+		s.byName[rarest] = matchSuccessors(s.validity, append(certs, s.archive.named(rarest)...), s.archive.omittedUntil)
 	}
-	certs = slices.DeleteFunc(certs, func(cert *lifecycle.Certificate) bool { return cert == nil || !takesPartInRenewals(cert) })
-	history.of = matchSuccessors(s.validity, append(certs, s.archive.named(name)...), s.archive.omittedUntil)
-	s.byName[name] = history
-	return history, nil
+	return s.byName[rarest][cert.Serial], nil
+}
+
+// count returns how many certificates have a name, and stores the serial numbers of those in the state.
+func (s *successions) count(name string) (int, error) {
+	serials, ok := s.serials[name]
+	if !ok {
+		var err error
+		if serials, err = s.validity.cluster.View.SerialsNamed(name); err != nil {
+			return 0, err
+		}
+		s.serials[name] = serials
+	}
+	count := len(serials)
+	for _, f := range s.archive.files {
+		count += len(f.byName[name])
+	}
+	return count, nil
 }
 
 // Reissued reports whether another certificate of the same kind, SSH or X.509, covers all names of

@@ -49,6 +49,12 @@ func (f *fixture) importCertificates(ders ...[]byte) {
 	f.l.Must(f.T, &command.ImportCertificates{Issuer: "legacy", CRLSHA256: crlHash, Certificates: ders})
 }
 
+// late gives a certificate an hour of a lifetime of 30 days.
+func (f *fixture) late(c *x509.Certificate) {
+	now := f.l.Clock().Now()
+	c.NotBefore, c.NotAfter = now.AddDate(0, 0, -30), now.Add(time.Hour)
+}
+
 // wantMessage checks the first message with a title.
 func (f *fixture) wantMessage(s *slack, title string, parts ...string) {
 	f.Helper()
@@ -65,9 +71,11 @@ func TestTokenReminder(t *testing.T) {
 	hook := s.hook("chat", "reminder.token")
 	hook.Owners = []string{ledgertest.Admin}
 	f.hooks(hook)
-	f.events(0, 1)
+	f.l.Must(t, &command.AddToken{ID: "token-0000", Principal: ledgertest.Admin, Hash: crlHash, ExpiresAt: f.l.Clock().At().Add(10 * lifecycle.Day)})
+	f.l.Pass(t, 8*24*time.Hour)
+	f.events(1, 1) // a new token
 	f.start()
-	f.wantMessage(s, "API tokens to renew", "admin (token-0000)\nOwner: admin\nDeadline: 2026-01-03", "Next: chancery token create admin")
+	f.wantMessage(s, "API tokens to renew", "renew: 1\n", "admin (token-0000)\nOwner: admin\nDeadline: 2026-01-12", "Next: chancery token create admin")
 }
 
 func TestCAReminders(t *testing.T) {
@@ -90,7 +98,7 @@ func TestCAReminders(t *testing.T) {
 
 func TestUnreadableListIsMarkedIncomplete(t *testing.T) {
 	f, _ := buildPKI(t)
-	der := f.adoptCA().Issue(t, "old.test", nil).Cert.Raw
+	der := f.adoptCA().Issue(t, "old.test", f.late).Cert.Raw
 	f.importCertificates(bytes.ReplaceAll(der, []byte("old.test"), []byte("\xffld.test"))) // Apply does not parse names
 	s := newSlack(t)
 	f.hooks(s.hook("chat", "reminder.certificate", "cluster"))
@@ -108,14 +116,16 @@ func TestReminderWarnsOfUnstoredCertificates(t *testing.T) {
 	s := newSlack(t)
 	f.hooks(s.hook("chat", "reminder.certificate", "cluster"))
 	f.start()
-	f.fullPass(s) // the warning alone causes no message
-	p.Issue(0, "web.test")
+	f.fullPass(s)          // the warning alone causes no message
+	p.Issue(0, "web.test") // it is not late
+	f.importCertificates(f.adoptCA().Issue(t, "old.test", f.late).Cert.Raw)
 	f.wantMessage(s, "Certificates to renew", "renew: 1\nWarning: certificates from profiles with store = false")
 }
 
 func TestReminderWarnsOfLostRecords(t *testing.T) {
 	f, p := buildPKI(t)
 	p.Issue(0, "web.test")
+	f.importCertificates(f.adoptCA().Issue(t, "old.test", f.late).Cert.Raw)
 	f.l.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Base: f.l.View().Position().Index})
 	s := newSlack(t)
 	f.hooks(s.hook("chat", "reminder.certificate"))
@@ -126,8 +136,7 @@ func TestReminderWarnsOfLostRecords(t *testing.T) {
 func TestImportedCertificateReminder(t *testing.T) {
 	f, p := buildPKI(t)
 	ca := f.adoptCA()
-	soon := func(c *x509.Certificate) { c.NotAfter = f.l.Clock().Now().Add(time.Hour) }
-	f.importCertificates(ca.Issue(t, "due.test", soon).Cert.Raw, ca.Issue(t, "renewed.test", soon).Cert.Raw)
+	f.importCertificates(ca.Issue(t, "due.test", f.late).Cert.Raw, ca.Issue(t, "renewed.test", f.late).Cert.Raw)
 	p.Issue(0, "renewed.test")
 	s := newSlack(t)
 	hook := s.hook("chat", "reminder.certificate")

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
@@ -55,9 +54,8 @@ func (v *View) NewestCertificateArchives(limit uint64) (files []*lifecycle.Archi
 	return files, omittedUntil, err
 }
 
-// CertificatesInArchive returns the certificates in one archive file. available is false if this node
-// lacks the file.
-func (v *View) CertificatesInArchive(a *lifecycle.Archive) (certs []*lifecycle.Certificate, available bool, err error) {
+// CertificatesInArchive returns the certificates in one archive file.
+func (v *View) CertificatesInArchive(a *lifecycle.Archive) (certs []*lifecycle.Certificate, err error) {
 	err = v.history(func(h *history) error {
 		manifest, err := h.blocks(a)
 		if err != nil {
@@ -82,8 +80,5 @@ func (v *View) CertificatesInArchive(a *lifecycle.Archive) (certs []*lifecycle.C
 		}
 		return nil
 	})
-	if errors.Is(err, ErrArchiveUnavailable) {
-		return nil, false, nil
-	}
-	return certs, err == nil, err
+	return certs, err
 }

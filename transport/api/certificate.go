@@ -171,10 +171,7 @@ func (c *call) showCertificate() (any, error) {
 	if imported != nil {
 		return c.showImported(imported)
 	}
-	renewal, err := c.validity().RenewalOf(row)
-	if err != nil {
-		return nil, err
-	}
+	renewal, _ := c.validity().RenewalOf(row) // after an error, it counts as not replaced
 	w := c.certificate(row, renewal)
 	w.Position, w.AsOf = new(transport.Position(c.snap.Position())), wire.AsTime(c.snap.AsOf)
 	der, err := c.certificateDER(row)
@@ -442,11 +439,12 @@ func (c *call) foundCertificates(page state.CertPage, failed error) (list wire.L
 	var warnings []string
 	for _, row := range page.Certificates {
 		renewal, err := c.validity().RenewalOf(row)
-		if err != nil {
-			return list, err
+		warning := renewal.Warning()
+		if err != nil { // a revocation by filter needs the list all the same
+			warning = "some certificates count as not replaced, because their successors could not be read: try another node"
 		}
 		items = append(items, c.certificate(row, renewal))
-		if warning := renewal.Warning(); warning != "" && !slices.Contains(warnings, warning) {
+		if warning != "" && !slices.Contains(warnings, warning) {
 			warnings = append(warnings, warning)
 		}
 	}

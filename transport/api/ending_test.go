@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,6 +42,40 @@ func TestLateCertificates(t *testing.T) {
 	if k := late(); k != 0 || len(ending()) != 0 {
 		t.Errorf("%d that have ended are late", k)
 	}
+}
+
+// TestViewsAgreeOnReplacement uses a client that does not say which certificate it renews.
+func TestViewsAgreeOnReplacement(t *testing.T) {
+	c := newPKICluster(t)
+	old := c.pki.Issue(1, "a.test")
+	next := c.pki.Issue(1, "a.test").Serial().String()
+	certs := func(state string) []wire.Certificate {
+		return get[wire.List[wire.Certificate]](t, c.ask("admin", "GET", wire.PathCertificates+"?subject=a.test&state="+state, nil)).Items
+	}
+	if good, current := certs(wire.Good), certs(wire.CertificateCurrent); len(good) != 2 || len(current) != 1 || current[0].Serial != next {
+		t.Errorf("good: %+v, current: %+v", good, current)
+	}
+	if shown := get[wire.Certificate](t, c.ask("admin", "GET", wire.Path(wire.PathCertificate, old.Serial().String()), nil)); string(shown.Successor) != next || shown.ReplacedBy != "" {
+		t.Errorf("the old certificate: %+v", shown)
+	}
+	if calendar := get[wire.Calendar](t, c.ask("admin", "GET", wire.PathCalendar, nil)); calendar.Ending != 1 {
+		t.Errorf("calendar = %+v", calendar)
+	}
+	report := func(query string) []wire.DueRenewal {
+		all := get[wire.List[wire.DueRenewal]](t, c.ask("admin", "GET", wire.PathRenewalReport+query, nil)).Items
+		return slices.DeleteFunc(all, func(r wire.DueRenewal) bool { return r.Kind != "certificate" })
+	}
+	if got := report("?state=current"); len(got) != 1 || string(got[0].ID) != next || got[0].Name != "a.test" || got[0].Late {
+		t.Errorf("current renewals = %+v", got)
+	}
+	if got := append(report(""), report("?state=late")...); len(got) != 0 {
+		t.Errorf("without state, and late: %+v", got)
+	}
+	c.pki.Revoke(lifecycle.Serial(c.pki.Corp[1].Cert.SerialNumber.Bytes()), lifecycle.Superseded)
+	if got := report("?state=late"); len(got) != 2 || !got[0].Late {
+		t.Errorf("late renewals after the CA's revocation = %+v", got)
+	}
+	refused(t, c.ask("admin", "GET", wire.PathRenewalReport+"?state=good", nil), wire.Invalid)
 }
 
 // TestCalendar counts by day what somebody has to renew, also behind thousands that were.

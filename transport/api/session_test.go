@@ -57,7 +57,7 @@ func TestConsoleRoutes(t *testing.T) {
 	want := []string{"status", "auth.whoami", "node.list", "operation.list", "operation.show", "event.list", "log.list", "log.proof",
 		"key.list", "key.show", "key.history", "rotation.list", "rotation.show", "consumer.list", "consumer.show", "cert.list", "cert.show",
 		"issuer.list", "issuer.show", "principal.list", "principal.show", "report.trust", "log.search", "audit.denials",
-		"proposal.list", "proposal.show", "proposal.statement", "report.revocations", "report.certificates", "report.signatures"}
+		"proposal.list", "proposal.show", "proposal.statement", "report.revocations", "report.certificates", "report.signatures", "report.renewals"}
 	for _, r := range routes() {
 		if r.console != slices.Contains(want, r.name) {
 			t.Errorf("route %s accepts console sessions = %v", r.name, r.console)

@@ -42,6 +42,18 @@ func parseCertificates(t *testing.T, text string) []*x509.Certificate {
 	return certs
 }
 
+func TestCertificateRecordsTheVaultAPI(t *testing.T) {
+	f := newFixture(t)
+	f.ok(t, issueWeb, forA)
+	serials, err := f.Ledger.View().SerialsNamed("a.corp.test")
+	check(t, err)
+	certs, err := f.Ledger.View().CertificatesOf(serials)
+	check(t, err)
+	if len(certs) != 1 || !command.IsVaultRequestID(certs[0].RequestID) {
+		t.Errorf("certificates = %+v, want one with a marked request ID", certs)
+	}
+}
+
 func TestIssue(t *testing.T) {
 	f := newFixture(t)
 	r := f.ok(t, "PUT shop/pki/issue/Web.Server/", `{"common_name":"a.corp.test","alt_names":"b.corp.test, a.corp.test","ip_sans":["127.0.0.1"],

@@ -110,8 +110,8 @@ func newCmdCertList() *cmdutil.Command {
 				"good", "current", "late", "revoked", "on_hold", "expired", "announced").
 				Explain(map[string]string{
 					"good":      "neither expired nor revoked",
-					"current":   "good and not yet renewed",
-					"late":      "overdue for renewal, or issued by a CA that is revoked or cannot update its CRL",
+					"current":   "good and not yet replaced, through any protocol",
+					"late":      "current, and either overdue for renewal or issued by a CA that is revoked or cannot update its CRL",
 					"revoked":   "revoked permanently",
 					"on_hold":   "revoked temporarily; undo with 'chancery cert release'",
 					"expired":   "past its expiry date",
@@ -223,6 +223,8 @@ func certView(c *wire.Certificate) output.View {
 	}
 	if c.ReplacedBy != "" {
 		v.AddField("replaced by", string(c.ReplacedBy))
+	} else {
+		v.AddField("successor", string(c.Successor))
 	}
 	v.AddField("subject", c.Subject)
 	v.AddField("derived from", strings.Join(cmdutil.Strings(c.Sources), " "))

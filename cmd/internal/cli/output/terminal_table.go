@@ -16,7 +16,7 @@ var stateStyles = map[string]style{
 	"drained": yellow, "excused": yellow, "expired": yellow, "held": yellow, "no": yellow, "overdue": yellow,
 	"pending": yellow, "silent": yellow, "suspended": yellow, "unknown": yellow, "warning": yellow,
 
-	"compromised": red, "critical": red, "failed": red, "lost": red, "quarantined": red, "revoked": red,
+	"compromised": red, "critical": red, "failed": red, "late": red, "lost": red, "quarantined": red, "revoked": red,
 	"sealed": red, "trusts": red, "unreachable": red,
 }
 
