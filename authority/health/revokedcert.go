@@ -18,6 +18,20 @@ type CertificateHoldout struct {
 	Machines  int
 }
 
+// HasRevokedCertificates reports whether a key has ever revoked a certificate, or has one on hold.
+func (a *Acceptance) HasRevokedCertificates(key lifecycle.KeyID) bool {
+	view := a.cluster.View
+	if !signsCertificates(view.Key(key)) {
+		return false
+	}
+	return slices.ContainsFunc(view.Versions(key), func(ver *lifecycle.Version) bool {
+		return slices.ContainsFunc(view.PublicKeys(ver), func(i *lifecycle.Instance) bool {
+			tally := view.CertTally(i.KID)
+			return tally.Revoked+tally.Held > 0
+		})
+	})
+}
+
 // CertificateHoldouts returns the consumers that may still accept a revoked certificate of a CA, by name.
 func (a *Acceptance) CertificateHoldouts(ca lifecycle.KeyID) []CertificateHoldout {
 	return a.holdouts(a.certificateRevocations(ca))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/background"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/internal/reminder"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -68,6 +69,7 @@ func New(c Config) *Sender {
 	c.Log = cmp.Or(c.Log, slog.Default())
 	lists := map[reminder.Kind]*listCache{}
 	for _, topic := range reminder.Topics {
+		topic.Lists = new(health.RevocationLists)
 		lists[topic.Kind] = &listCache{topic: topic, minTTL: c.Timing.Commit, log: c.Log}
 	}
 	return &Sender{config: c, runners: map[string]*runner{}, lists: lists}

@@ -17,6 +17,7 @@ import (
 var (
 	custodyProblems = prometheus.NewDesc("chancery_custody_problems", "Number of key and CRL problems that chancery status reports, by problem code.", []string{"code", "severity"}, nil)
 	leakedVerifiers = prometheus.NewDesc("chancery_leaked_key_verifiers", "Number of verifier machines in each state, summed over all compromised keys. Those that trust or are silent may still accept one. It is recounted every 30 seconds.", []string{"class", "state"}, nil)
+	leakedCerts     = prometheus.NewDesc("chancery_leaked_certificate_verifiers", "Number of machines of required consumers that lack the revocation of a compromised certificate after two minutes, or are silent about it, summed over all CAs.", nil, nil)
 	probeNotices    = prometheus.NewDesc("chancery_consumer_probe_notice", "1 for each required consumer with the notice probe_failing, withdrawn_key_accepted or consumer_untested.", []string{"consumer", "code"}, nil)
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
 	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves is missing a revocation, or still lists a reinstated certificate.", "issuer", "kid")
@@ -42,6 +43,7 @@ type verifierLabels struct {
 type healthCollector struct {
 	cluster    func() health.Cluster
 	dependents health.Dependents
+	lists      health.RevocationLists
 
 	mu        sync.Mutex // protects the fields below
 	keyCounts map[problemLabels]int
@@ -61,7 +63,7 @@ func (d *Daemon) unavailableNodes(ctx context.Context) []lifecycle.NodeID {
 
 // Describe implements prometheus.Collector.
 func (c *healthCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{custodyProblems, leakedVerifiers, probeNotices, pkiCRLSigners, pkiCRLOutdated, pkiCRLInUse, pkiCAActive, pkiDeadline} {
+	for _, d := range []*prometheus.Desc{custodyProblems, leakedVerifiers, leakedCerts, probeNotices, pkiCRLSigners, pkiCRLOutdated, pkiCRLInUse, pkiCAActive, pkiDeadline} {
 		out <- d
 	}
 }
@@ -72,12 +74,18 @@ func (c *healthCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), labels...)
 	}
 	h := c.cluster()
+	h.Lists = &c.lists
 	counts, verifiers := c.scanKeys(h)
 	for _, class := range lifecycle.ConsumerClasses {
 		for _, state := range lifecycle.VerifierStates {
 			emit(leakedVerifiers, verifiers[verifierLabels{class, state}], string(class), string(state))
 		}
 	}
+	late := 0
+	for _, holdout := range h.StillAccepting().LeakedCertificates() {
+		late += holdout.Machines
+	}
+	emit(leakedCerts, late)
 	for _, n := range h.ProbeNotices() {
 		emit(probeNotices, 1, n.Subject, string(n.Code))
 	}

@@ -120,6 +120,22 @@ func TestHealthMetrics(t *testing.T) {
 	}
 }
 
+func TestLeakedCertificateMetric(t *testing.T) {
+	p := pkitest.NewPKI(t, 1)
+	l := p.Ledger
+	l.Must(t, &command.RegisterConsumer{
+		Consumer:  command.ConsumerRecord{Name: "edge", Owner: "o", Class: lifecycle.Required, Expect: 2, Keys: []lifecycle.KeyID{"corp"}, Lifetime: lifecycle.Day},
+		Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: l.Clock().At().Add(lifecycle.Day)}})
+	collector := &healthCollector{cluster: func() health.Cluster { return health.Cluster{View: l.View(), Now: l.Clock().At()} }}
+	p.Revoke(p.Issue(0, "leaked.test").Serial(), lifecycle.KeyCompromise)
+	for _, want := range []float64{0, 2} {
+		if got, served := values(t, collector)["chancery_leaked_certificate_verifiers"]; got != want || !served {
+			t.Errorf("got %v (served: %t), want %v", got, served, want)
+		}
+		l.Pass(t, 2*time.Minute)
+	}
+}
+
 func TestProbeNoticeMetric(t *testing.T) {
 	l := pkitest.NewPKI(t, 1).Ledger
 	l.Must(t, &command.RegisterConsumer{

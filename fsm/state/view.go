@@ -235,6 +235,24 @@ func (v *View) Leaves(first uint64, fn func(n uint64, leaf *Leaf, raw []byte) bo
 	})
 }
 
+// EachLeafOf calls fn for the leaves of one log entry.
+func (v *View) EachLeafOf(index uint64, fn func(*Leaf)) error {
+	if index == 0 {
+		return nil
+	}
+	first, err := v.LeafAfter(index - 1)
+	if err != nil {
+		return err
+	}
+	return v.Leaves(first, func(_ uint64, l *Leaf, _ []byte) bool {
+		if l.Index != index {
+			return false
+		}
+		fn(l)
+		return true
+	})
+}
+
 // LeafAfter returns the number of the first leaf whose entry index is greater than index.
 // It uses bisection, because indexes only increase along the log.
 func (v *View) LeafAfter(index uint64) (n uint64, err error) {

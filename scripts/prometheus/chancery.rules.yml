@@ -157,6 +157,16 @@ groups:
           command: chancery status
           controls: "NIST SP 800-57 Part 1 Rev. 5, 7; NIST SP 800-207, 2.1 tenet 5"
 
+      # The metric has already waited two minutes. It is a notice, which the first group does not cover.
+      - alert: ChanceryLeakedCertificateTrusted
+        expr: max by (job) (chancery_leaked_certificate_verifiers) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} machines of required consumers may still accept a compromised certificate."
+          command: chancery status
+          controls: "NIST SP 800-57 Part 1 Rev. 5, 8.3.5; NIST CSF 2.0 PR.AA-01"
+
       - alert: ChanceryKeyUnavailable
         expr: max(chancery_custody_problems{code="key_unavailable",severity="critical"}) > 0 or max(chancery_custody_problems{code="no_key_pair"}) > 0
         for: 5m

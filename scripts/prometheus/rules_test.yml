@@ -129,6 +129,19 @@ tests:
           - {labels: '{alertname="ChanceryOCSPTryLater", severity="critical"}', value: 1}
       - {eval_time: 11m, expr: *firing}
 
+  - name: a verifier lacks the revocation of a compromised certificate, and then loads it
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'chancery_leaked_certificate_verifiers{job="pki", instance="n1"}', values: 0x4 2x5 0x5}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing}
+      - eval_time: 6m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryLeakedCertificateTrusted", severity="critical"}', value: 1}
+      - {eval_time: 11m, expr: *firing}
+
   - name: OCSP fails during a restart
     interval: 1m
     input_series:

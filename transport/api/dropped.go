@@ -3,11 +3,12 @@ package api
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -17,19 +18,12 @@ import (
 const hiddenConsumer = "(another team)"
 
 // revokedKeys returns what a key revocation revoked.
-func (t *crlTracker) revokedKeys(v *state.View) (revoked []state.Revoked, known bool) {
-	keys := v.RevokedVersions(t.outcome.Key, t.outcome.Versions)
-	for _, own := range v.KeyRevocations(keys.Key) {
-		if own.Record.Index == t.outcome.Index && own.Node != "" { // other nodes' key pairs may stay published
-			keys = v.RevokedKeys(keys.Key, func(r *state.KeyRevocation) bool { return r.Node == own.Node && r.Record.Index >= own.Record.Index })
-		}
-	}
-	return []state.Revoked{keys}, true
+func (t *crlTracker) revokedKeys(v *state.View) (revoked health.Revocations, known bool) {
+	return health.RevokedKeysOf(v, t.outcome), true
 }
 
-// revokedCertificates returns what a certificate revocation revoked, by issuer. A compromise also
-// revokes certificates of other issuers, and a CA certificate takes its key with it.
-func (t *crlTracker) revokedCertificates(v *state.View) (revoked []state.Revoked, known bool) {
+// revokedCertificates returns what a certificate revocation revoked. It reads the log only once.
+func (t *crlTracker) revokedCertificates(v *state.View) (revoked health.Revocations, known bool) {
 	if !v.HasConsumers() {
 		return nil, true
 	}
@@ -37,46 +31,15 @@ func (t *crlTracker) revokedCertificates(v *state.View) (revoked []state.Revoked
 		t.kids = t.call.changedKIDs(v, t.outcome, t.requestID)
 	}
 	if t.untestable == nil {
-		ofRequest := func(l *state.Leaf) bool { return l.RequestID == t.requestID }
-		t.untestable = new(whyCertificatesUntestable(v, t.outcome.Index, ofRequest))
+		t.untestable = new(sample.WhyEntryUntestable(v, t.outcome.Index, t.requestID))
 	}
-	for _, kid := range slices.Sorted(maps.Keys(t.kids)) {
-		ver := v.VersionByKID(kid)
-		if ver == nil {
-			return nil, false
-		}
-		n := slices.IndexFunc(revoked, func(r state.Revoked) bool { return r.Key == ver.Key })
-		if n < 0 {
-			n, revoked = len(revoked), append(revoked, state.Revoked{Key: ver.Key, At: t.at, CertIndex: t.outcome.Index, Untestable: *t.untestable})
-		}
-		revoked[n].KIDs = append(revoked[n].KIDs, kid)
-	}
-	for _, ca := range v.CACerts("") {
-		if r := ca.Revocation; r != nil && r.Index == t.outcome.Index && t.kids[v.CurrentLink(ca).Own().ID.KID] {
-			revoked = append(revoked, state.Revoked{Key: ca.Issuer, KIDs: []string{ca.KID}, At: r.At})
-		}
-	}
-	return revoked, len(t.kids) > 0
+	return health.RevokedCertificatesOf(v, state.Revoked{At: t.at, CertIndex: t.outcome.Index, Untestable: *t.untestable}, t.kids)
 }
 
 // confirmed reports whether every required consumer has dropped what the request revoked.
 func (t *crlTracker) confirmed(v *state.View) bool {
 	revoked, known := descriptions[t.kind].revokes(t, v)
-	return known && !slices.ContainsFunc(holdouts(v, revoked), isRequired)
-}
-
-func isRequired(h state.ConsumerStatus) bool { return h.Consumer.Class == lifecycle.Required }
-
-// holdouts returns each consumer once. It uses the log's clock, so that all nodes agree.
-func holdouts(v *state.View, revoked []state.Revoked) (out []state.ConsumerStatus) {
-	for _, r := range revoked {
-		for _, h := range v.Holdouts(r, v.Clock()) {
-			if !slices.ContainsFunc(out, func(o state.ConsumerStatus) bool { return o.Consumer == h.Consumer }) {
-				out = append(out, h)
-			}
-		}
-	}
-	return out
+	return known && len(revoked.Unconfirmed(v)) == 0
 }
 
 // awaitConfirmed holds the request until the revocation is confirmed, its time is up or the node stops.
@@ -105,12 +68,11 @@ func (c *call) describeVerifiers(op *wire.Operation, v *state.View, t *crlTracke
 	}
 	revoked, known := descriptions[t.kind].revokes(t, v)
 	lastAt, required := c.countVerifiers(op, v, revoked)
-	waiting := holdouts(v, revoked)
-	if len(waiting) > 0 {
-		op.StillTrusting = c.dependents(waiting)
+	if holdouts := revoked.Holdouts(v); len(holdouts) > 0 {
+		op.StillTrusting = c.dependents(holdouts)
 	}
-	skips := withdrawCommands(v, revoked)
-	switch waiting = slices.DeleteFunc(waiting, func(h state.ConsumerStatus) bool { return !isRequired(h) }); {
+	waiting, skips := revoked.Unconfirmed(v), revoked.WithdrawCommands(v)
+	switch {
 	case len(waiting) > 0 && len(skips) > 0:
 		op.Confirmed = &wire.Reached{}
 		op.Warnings = append(op.Warnings, stillPublished)
@@ -125,38 +87,15 @@ func (c *call) describeVerifiers(op *wire.Operation, v *state.View, t *crlTracke
 
 const stillPublished = "the key stays published so that its earlier signatures verify, and verifiers keep it until it is withdrawn"
 
-// withdrawCommands returns the commands that unpublish the revoked versions of a JWT or artifact key.
-func withdrawCommands(v *state.View, revoked []state.Revoked) (commands []string) {
-	for _, r := range revoked {
-		for _, kid := range r.KIDs {
-			ver := v.VersionByKID(kid)
-			if ver != nil && ver.State == lifecycle.Deactivated && ver.Revocation != nil && awaitsWithdrawal(v, ver) {
-				commands = append(commands, fmt.Sprintf("chancery rotation skip %s --version %d --gate %s --comment TEXT", ver.Key, ver.Number, lifecycle.GateWithdraw))
-			}
-		}
-	}
-	return slices.Compact(commands)
-}
-
-func awaitsWithdrawal(v *state.View, ver *lifecycle.Version) bool {
-	return v.Key(ver.Key).Purpose.HasSamples() && ver.InTrustSet()
-}
-
 // countVerifiers sets op.Verifiers. It returns whether a required consumer is among them, and the time
 // at which one of its machines last reported or was excused.
-func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state.Revoked) (lastAt lifecycle.Instant, required bool) {
-	var machines []state.Verifier
+func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked health.Revocations) (lastAt lifecycle.Instant, required bool) {
+	machines, required, lastAt := revoked.Machines(v)
 	for _, r := range revoked {
-		machines = append(machines, v.Verifiers(r, v.Clock())...)
 		op.Warnings = c.addSiblingWarning(op.Warnings, v, r)
 	}
 	if len(machines) > 0 {
 		op.Verifiers = verifierCounts(machines)
-	}
-	for _, m := range machines {
-		if m.Consumer.Class == lifecycle.Required {
-			lastAt, required = max(lastAt, m.At, v.ExcusedAt(m)), true
-		}
 	}
 	if level := c.query.Get(wire.QueryWait); level != wire.AllConfirmed && level != wire.Tested {
 		return lastAt, required

@@ -248,3 +248,46 @@ func TestListsAreIgnoredUntilFormat7(t *testing.T) {
 		t.Errorf("after the upgrade: %+v", done)
 	}
 }
+
+func TestViewsAgreeAboutRevokedCertificate(t *testing.T) {
+	c := newEdgeCluster(t)
+	check := func(when string, want wire.TrustState, trusting int) {
+		t.Helper()
+		shown := get[wire.ConsumerView](t, c.ask("admin", "GET", wire.Path(wire.PathConsumer, "edge"), nil))
+		listed := get[wire.ConsumerList](t, c.ask("admin", "GET", wire.PathConsumers, nil)).Items[0]
+		mapped := c.trustNodes("admin")["corp"].Verifiers[0]
+		for n, got := range []wire.TrustState{shown.Trust, shown.Keys[0].Trust, shown.Keys[0].Instances[0].Trust, listed.Trust, listed.Keys[0].Trust, mapped.State} {
+			if got != want {
+				t.Errorf("%s: view %d has %q, want %s", when, n, got, want)
+			}
+		}
+		if listed.TrustingMachines != trusting || strings.Contains(listed.TrustDetail, "a trusts a revoked certificate of corp") != (trusting > 0) {
+			t.Errorf("%s: %+v", when, listed)
+		}
+	}
+	warnings := func(as string) string {
+		return strings.Join(get[wire.List[wire.KeyRevocation]](t, c.ask(as, "GET", wire.PathRevocationReport, nil)).Warnings, "\n")
+	}
+	c.report(c.download(c.pki.Root.KID), nil)
+	check("before the revocation", wire.TrustLoaded, 0)
+	if got := warnings("admin"); got != "" {
+		t.Errorf("without a revocation, the report warns: %s", got)
+	}
+
+	c.revoke(c.pki.IssueClient(1, "a.test"))
+	check("with the old CRL", wire.TrustRevoked, 1)
+	if got := warnings("admin"); !strings.Contains(got, "edge may still accept a revoked certificate of corp") {
+		t.Errorf("with the old CRL, the report warns: %s", got)
+	}
+	c.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "signer", Kind: lifecycle.Service,
+		Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "root"}}}})
+	if got := warnings("signer"); strings.Contains(got, "edge") || strings.Contains(got, "corp") {
+		t.Errorf("a caller who may not read corp gets: %s", got)
+	}
+
+	c.report(c.download(c.pki.Root.KID), nil)
+	check("with the new CRL", wire.TrustLoaded, 0)
+	if got := warnings("admin"); strings.Contains(got, "edge") || !strings.Contains(got, "chancery cert list --status revoked") {
+		t.Errorf("with the new CRL, the report warns: %s", got)
+	}
+}

@@ -32,7 +32,7 @@ type about[B command.Body] struct {
 	crlsLater bool // the first response precedes the CRLs, so it does not look at them
 
 	// revokes adds the levels "confirmed" and "tested", and returns what verifiers must drop for them.
-	revokes func(*crlTracker, *state.View) (revoked []state.Revoked, known bool)
+	revokes func(*crlTracker, *state.View) (revoked health.Revocations, known bool)
 }
 
 // effects is short for an about that has no other field.

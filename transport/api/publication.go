@@ -143,7 +143,7 @@ func (p *publication) requireListing(h health.Cluster, link state.CALink) {
 func (c *call) changedKIDs(v *state.View, o state.Outcome, requestID string) map[string]bool {
 	kids := map[string]bool{}
 	var serials []lifecycle.Serial
-	err := eachLeafOf(v, o.Index, func(l *state.Leaf) {
+	err := v.EachLeafOf(o.Index, func(l *state.Leaf) {
 		switch {
 		case l.RequestID != requestID || l.Kind != state.EventCertRevoked && l.Kind != state.EventCertReleased:
 		case l.KID != "":
@@ -178,7 +178,7 @@ type crlTracker struct {
 	at        lifecycle.Instant // when it was committed; only set to describe it
 	kids      map[string]bool   // see changedKIDs; nil until they are needed
 
-	untestable *string // see whyCertificatesUntestable; nil until it is needed
+	untestable *string // see sample.WhyEntryUntestable; nil until it is needed
 }
 
 func (t *crlTracker) progress(v *state.View) publication {

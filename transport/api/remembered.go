@@ -54,7 +54,7 @@ func (c *call) rememberedOperation(v *state.View, op *state.Operation) (*wire.Op
 		return w, nil
 	}
 	levels := authority.LevelsOf(v, op.Kind, op.Outcome)
-	err := eachLeafOf(v, op.Outcome.Index, func(l *state.Leaf) {
+	err := v.EachLeafOf(op.Outcome.Index, func(l *state.Leaf) {
 		if l.RequestID != op.RequestID || l.Actor != op.Actor {
 			return // it belongs to another request in the same entry
 		}
@@ -81,24 +81,6 @@ func (c *call) rememberedOperation(v *state.View, op *state.Operation) (*wire.Op
 	}
 	c.progress(w, v, op.Kind, levels, op.At, op.Outcome)
 	return w, nil
-}
-
-// eachLeafOf calls fn for the leaves of one log entry.
-func eachLeafOf(v *state.View, index uint64, fn func(*state.Leaf)) error {
-	if index == 0 {
-		return nil
-	}
-	first, err := v.LeafAfter(index - 1)
-	if err != nil {
-		return err
-	}
-	return v.Leaves(first, func(_ uint64, l *state.Leaf, _ []byte) bool {
-		if l.Index != index {
-			return false
-		}
-		fn(l)
-		return true
-	})
 }
 
 // sees reports whether the caller may read the requests of this actor.

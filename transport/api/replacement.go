@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -38,9 +39,9 @@ func exchangedVersions(o state.Outcome) (old []uint64, made uint64) {
 	return notNil(old), made
 }
 
-func (t *crlTracker) replacedKeys(v *state.View) (revoked []state.Revoked, known bool) {
+func (t *crlTracker) replacedKeys(v *state.View) (revoked health.Revocations, known bool) {
 	old, _ := exchangedVersions(t.outcome)
-	return []state.Revoked{v.RevokedVersions(t.outcome.Key, old)}, true
+	return health.Revocations{v.RevokedVersions(t.outcome.Key, old)}, true
 }
 
 func (c *call) replacementProgress(op *wire.Operation, done applied) {

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -23,6 +25,9 @@ const (
 	minListedVerifiers = 100
 )
 
+// maxWarnedCAs limits how many CAs get a warning that names their consumers.
+const maxWarnedCAs = 20
+
 // listRevocations returns all revocations, newest first. It reads them from the keys, because
 // operations are forgotten after a day.
 func (c *call) listRevocations() (any, error) {
@@ -36,6 +41,7 @@ func (c *call) listRevocations() (any, error) {
 	}
 	var found []state.KeyRevocation
 	var serial lifecycle.RawSerial
+	var keys []lifecycle.KeyID // those that the report covers
 	only := lifecycle.KeyID(c.query.Get(wire.QueryKey))
 	switch {
 	case c.query.Has(wire.QueryCertificate) && only != "":
@@ -45,11 +51,12 @@ func (c *call) listRevocations() (any, error) {
 			return nil, err
 		}
 		for n := range found {
-			found[n].Untestable = whyUntestable(c.snap.View, c.query.Get(wire.QueryCertificate))
+			found[n].Untestable = sample.WhyCertificateUntestable(c.snap.View, c.query.Get(wire.QueryCertificate))
 		}
 	default:
 		c.snap.EachKey("", func(k *lifecycle.Key) bool {
 			if (only == "" || k.ID == only) && c.readsKey(k.ID) {
+				keys = append(keys, k.ID)
 				found = append(found, c.snap.KeyRevocations(k.ID)...)
 			}
 			return true
@@ -72,6 +79,9 @@ func (c *call) listRevocations() (any, error) {
 		}
 	}
 	l := listOf(c, items, next)
+	if before == 0 {
+		l.Warnings = append(l.Warnings, c.omittedCertificateWarnings(keys)...)
+	}
 	if slices.ContainsFunc(items, func(r wire.KeyRevocation) bool { return len(r.Verifiers) == machines }) {
 		l.Warnings = append(l.Warnings, fmt.Sprintf("only the %d least safe machines of each revocation are listed: for more, use --key or --limit", machines))
 	}
@@ -87,6 +97,38 @@ func (c *call) listRevocations() (any, error) {
 		l.Warnings = c.addSiblingWarning(l.Warnings, c.snap.View, r.Revoked)
 	}
 	return l, nil
+}
+
+// omittedCertificateWarnings points out that a report on keys omits the certificates that were revoked under
+// them, and names the consumers that may still accept one.
+func (c *call) omittedCertificateWarnings(keys []lifecycle.KeyID) []string {
+	accepting := c.stillAccepting()
+	cas := slices.DeleteFunc(keys, func(key lifecycle.KeyID) bool { return !accepting.HasRevokedCertificates(key) })
+	if len(cas) == 0 {
+		return nil
+	}
+	warnings := []string{"this report omits revoked certificates: list them with chancery cert list --status revoked, " +
+		"and those that have no record with chancery log list --kind " + state.EventCertRevoked}
+	for _, ca := range cas {
+		var names []string
+		for _, h := range accepting.CertificateHoldouts(ca) {
+			name := hiddenConsumer
+			if c.seesConsumer(h.Consumer) {
+				name = h.Consumer.Name
+			}
+			names = append(names, name)
+		}
+		if len(names) == 0 {
+			continue
+		}
+		if len(warnings) > maxWarnedCAs {
+			return append(warnings, "consumers may still accept revoked certificates of more CAs: chancery consumer list")
+		}
+		slices.Sort(names)
+		warnings = append(warnings, fmt.Sprintf("%s may still accept a revoked certificate of %s: see chancery consumer list, or chancery report revocations --cert FILE --verifiers",
+			strings.Join(slices.Compact(names), ", "), ca))
+	}
+	return warnings
 }
 
 func (c *call) readsConsumers() bool {
@@ -108,51 +150,12 @@ func (c *call) certificateRevocations(text string) ([]state.KeyRevocation, lifec
 	if ver == nil || !c.readsKey(ver.Key) {
 		return nil, "", wire.Errorf(wire.CertificateNotFound, "no CA that you may read has issued this certificate").WithHint("chancery cert list")
 	}
+	var serial lifecycle.RawSerial
 	if record != nil {
-		return []state.KeyRevocation{certificateRevocation(ver, id.KID, record)}, id.Serial, nil
+		serial = id.Serial
 	}
-	found := c.revocationsOfKID(ver.Key, id.KID) // an SSH CA has no chain
-	if ca := c.snap.CACertByKID(id.KID); ca != nil {
-		found, err = c.chainRevocations(ca, id)
-	}
-	return slices.DeleteFunc(found, func(r state.KeyRevocation) bool { return !c.readsKey(r.Key) }), "", err
-}
-
-// certificateRevocation describes the revocation of a certificate that a key pair of signer has signed.
-func certificateRevocation(signer *lifecycle.Version, kid string, r *lifecycle.CertRevocation) state.KeyRevocation {
-	return state.KeyRevocation{Revoked: state.Revoked{Key: signer.Key, KIDs: []string{kid}, At: r.At, CertIndex: r.ListedIndex()}, Versions: []uint64{signer.Number},
-		Record: &lifecycle.Revocation{Reason: r.Reason, At: r.At, By: r.By, CompromisedSince: r.InvalidityAt, Comment: r.Comment, Index: r.Index}}
-}
-
-func (c *call) revocationsOfKID(key lifecycle.KeyID, kid string) []state.KeyRevocation {
-	return slices.DeleteFunc(c.snap.KeyRevocations(key), func(r state.KeyRevocation) bool { return !slices.Contains(r.KIDs, kid) })
-}
-
-// chainRevocations returns the revocations of the CA keys and CA certificates that were delivered with
-// the certificate id.
-func (c *call) chainRevocations(ca *lifecycle.CACert, id lifecycle.UntrackedID) (found []state.KeyRevocation, err error) {
-	serial, _ := lifecycle.SerialOf(id.Serial.Bytes()) // no row has the zero serial
-	row, err := c.snap.Certificate(serial)
-	if err != nil {
-		return nil, err
-	}
-	if row != nil && row.IssuerKID != id.KID {
-		row = nil
-	}
-	for _, link := range c.validity().DeliveredChain(ca, row) {
-		revocations := c.revocationsOfKID(link.CA.Issuer, link.CA.KID)
-		// The revocation of a CA is confirmed only once verifiers reject all its certificates.
-		covered := c.snap.CADistrustedAt(link.CA) != 0 && len(revocations) > 0
-		if r := link.Top().Revocation; r != nil && link.Signer != nil && !covered {
-			revocations = append(revocations, certificateRevocation(c.snap.VersionByKID(link.Signer.KID), link.Signer.KID, r))
-		}
-		for _, r := range revocations {
-			if !slices.ContainsFunc(found, func(o state.KeyRevocation) bool { return o.Key == r.Key && o.Record.Index == r.Record.Index }) {
-				found = append(found, r)
-			}
-		}
-	}
-	return found, c.validity().Err()
+	found, err := c.validity().RevocationsOf(id, record)
+	return slices.DeleteFunc(found, func(r state.KeyRevocation) bool { return !c.readsKey(r.Key) }), serial, err
 }
 
 // findRevocation identifies a certificate, and returns its revocation if it has one.
@@ -217,7 +220,7 @@ func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial
 			}
 		}
 	}
-	return w, eachLeafOf(c.snap.View, r.Record.Index, func(l *state.Leaf) {
+	return w, c.snap.EachLeafOf(r.Record.Index, func(l *state.Leaf) {
 		if l.Key != r.Key {
 			return
 		}

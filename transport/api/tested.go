@@ -2,14 +2,10 @@ package api
 
 import (
 	"context"
-	"encoding/pem"
 	"slices"
 	"time"
 
-	"golang.org/x/crypto/ssh"
-
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -33,7 +29,7 @@ func (c *call) showTested(kind command.Kind, stored *state.Operation) (*wire.Ope
 	if !known {
 		return nil, errUntestable("the request revoked nothing new, or its events are archived")
 	}
-	if skips := withdrawCommands(c.snap.View, revoked); len(skips) > 0 {
+	if skips := revoked.WithdrawCommands(c.snap.View); len(skips) > 0 {
 		return nil, errUntestable(stillPublished).WithHint("%s", skips[0])
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.hold)
@@ -42,10 +38,16 @@ func (c *call) showTested(kind command.Kind, stored *state.Operation) (*wire.Ope
 	defer c.counters.Held.Dec()
 	for {
 		c.snap.View = c.Service.View()
-		waiting, lastAt, err := c.untested(revoked)
+		progress, err := revoked.TestProgress(c.snap.View, func(r state.Revoked, m state.Verifier) (string, error) {
+			return c.Consumers.WhyUntestable(c.r.Context(), c.snap.View, r, m)
+		})
 		if err != nil {
 			return nil, err
 		}
+		if progress.Untestable != "" {
+			return nil, errUntestable(progress.Untestable)
+		}
+		waiting, lastAt := progress.Untested, progress.LastAt
 		if len(waiting) > 0 {
 			select {
 			case <-time.After(testedPollInterval):
@@ -74,48 +76,6 @@ func errUntestable(why string) *wire.Error {
 		WithHint("wait --for confirmed instead, and see docs/operations/key-compromise.md#if-a-revocation-cannot-be-tested")
 }
 
-// untested returns one untested machine for each revocation, required consumer and key, and the time of
-// the last test or excusal.
-func (c *call) untested(revoked []state.Revoked) (waiting []state.Verifier, lastAt lifecycle.Instant, _ error) {
-	v, required := c.snap.View, false
-	for _, r := range revoked {
-		var last state.Verifier
-		for _, m := range v.Verifiers(r, v.Clock()) {
-			if m.Consumer.Class != lifecycle.Required {
-				continue
-			}
-			lastAt = max(lastAt, v.ExcusedAt(m))
-			if m.Consumer.RetiredAt != 0 || isRetired(v, m) {
-				continue
-			}
-			required = true
-			lastAt = max(lastAt, m.TestedAt)
-			if m.State == lifecycle.VerifierTested || (m.Consumer == last.Consumer && m.Key == last.Key) {
-				continue
-			}
-			why, err := c.Consumers.WhyUntestable(c.r.Context(), v, r, m)
-			if err != nil {
-				return nil, 0, err
-			}
-			if why != "" {
-				return nil, 0, errUntestable(why)
-			}
-			last = m
-			waiting = append(waiting, m)
-		}
-	}
-	if !required {
-		return nil, 0, errUntestable("it concerns no machine of a required consumer")
-	}
-	return waiting, lastAt, nil
-}
-
-// isRetired also covers a machine that is loaded, because it dropped the key before its retirement.
-func isRetired(v *state.View, m state.Verifier) bool {
-	row := v.Confirmation(m.Consumer.Name, m.Key, m.Instance)
-	return m.State == lifecycle.VerifierExcused || (row != nil && row.RetiredAt != 0)
-}
-
 func (c *call) testBlockers(waiting []state.Verifier) (out []wire.Blocker) {
 	for _, m := range waiting {
 		b := c.consumerBlockers([]state.ConsumerStatus{{Consumer: m.Consumer, LastAt: m.At}})[0]
@@ -125,41 +85,4 @@ func (c *call) testBlockers(waiting []state.Verifier) (out []wire.Blocker) {
 		out = append(out, b)
 	}
 	return out
-}
-
-// whyCertificatesUntestable returns a value for state.Revoked.Untestable that covers all certificates
-// that the selected events of a log entry revoked.
-func whyCertificatesUntestable(v *state.View, index uint64, selected func(*state.Leaf) bool) (why string) {
-	var serials []lifecycle.Serial
-	err := eachLeafOf(v, index, func(l *state.Leaf) {
-		if l.Kind != state.EventCertRevoked || !selected(l) {
-			return
-		}
-		serials = append(serials, l.Serials...)
-		if len(l.Untracked) > 0 {
-			why = sample.WhyUntestable(nil)
-		}
-	})
-	if err != nil || len(serials) == 0 { // the events may be archived
-		return sample.WhyUntestable(nil)
-	}
-	for _, serial := range serials {
-		if why == "" {
-			why = whyUntestable(v, serial.String())
-		}
-	}
-	return why
-}
-
-// whyUntestable is sample.WhyUntestable for a serial number, or an X.509 or SSH certificate as text.
-func whyUntestable(v *state.View, text string) string {
-	var raw []byte
-	if serial, err := lifecycle.ParseSerial(text); err == nil {
-		raw, _ = v.CertificateDER(serial) // a certificate that cannot be read counts as untestable
-	} else if block, _ := pem.Decode([]byte(text)); block != nil {
-		raw = block.Bytes
-	} else if key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(text)); err == nil {
-		raw = key.Marshal()
-	}
-	return sample.WhyUntestable(raw)
 }

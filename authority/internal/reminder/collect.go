@@ -15,7 +15,7 @@ import (
 // Collect returns the topic's list for each webhook that subscribes to it, by name. It reads the state
 // once for all of them. With an error, it returns what it has read, marked as incomplete.
 func (t Topic) Collect(ctx context.Context, v *state.View, now lifecycle.Instant) (map[string]Summary, error) {
-	c := &collector{Cluster: health.Cluster{View: v, Now: now}, kind: t.Kind, summaries: map[string]Summary{}}
+	c := &collector{Cluster: health.Cluster{View: v, Now: now, Lists: t.Lists}, kind: t.Kind, summaries: map[string]Summary{}}
 	for _, w := range v.Cluster().Settings.Webhooks {
 		if t.WantedBy(&w) {
 			c.hooks = append(c.hooks, &w)
@@ -77,6 +77,7 @@ func (c *collector) leakedKeys() {
 		}
 		return true
 	})
+	c.leakedCertificates()
 }
 
 func (c *collector) approvals() {

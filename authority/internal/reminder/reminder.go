@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -38,6 +39,7 @@ const (
 type Topic struct {
 	Kind  Kind
 	Title string
+	Lists *health.RevocationLists // optional; saves Collect from reading the revoked certificates each time
 
 	command string                 // prints the whole list; empty for the renewal report
 	minGap  lifecycle.Milliseconds // between two messages, even if the list has changed
@@ -45,15 +47,15 @@ type Topic struct {
 
 // Topics are ordered by urgency.
 var Topics = []Topic{
-	{leakedKey, "Verifiers that may still trust a leaked key", "chancery report revocations --verifiers", lifecycle.Minute},
-	{approval, "Changes that await approval", "chancery proposal list", lifecycle.Minute},
-	{rotation, "Overdue rotations", "chancery rotation list --state all", lifecycle.Hour},
-	{renewal(report.RenewRoot), "Roots to renew", "", lifecycle.Hour},
-	{renewal(report.RenewCA), "CA certificates to renew", "", lifecycle.Hour},
-	{renewal(report.RenewCRL), "CRLs to import", "", lifecycle.Hour},
-	{renewal(report.RenewConfirmation), "Keys to confirm", "", lifecycle.Day},
-	{renewal(report.RenewToken), "API tokens to renew", "", lifecycle.Day},
-	{renewal(report.RenewCertificate), "Certificates to renew", "", listAge}, // but see MayWait,
+	{Kind: leakedKey, Title: "Verifiers that may still trust a leaked key", command: "chancery report revocations --verifiers", minGap: lifecycle.Minute},
+	{Kind: approval, Title: "Changes that await approval", command: "chancery proposal list", minGap: lifecycle.Minute},
+	{Kind: rotation, Title: "Overdue rotations", command: "chancery rotation list --state all", minGap: lifecycle.Hour},
+	{Kind: renewal(report.RenewRoot), Title: "Roots to renew", minGap: lifecycle.Hour},
+	{Kind: renewal(report.RenewCA), Title: "CA certificates to renew", minGap: lifecycle.Hour},
+	{Kind: renewal(report.RenewCRL), Title: "CRLs to import", minGap: lifecycle.Hour},
+	{Kind: renewal(report.RenewConfirmation), Title: "Keys to confirm", minGap: lifecycle.Day},
+	{Kind: renewal(report.RenewToken), Title: "API tokens to renew", minGap: lifecycle.Day},
+	{Kind: renewal(report.RenewCertificate), Title: "Certificates to renew", minGap: listAge}, // but see MayWait
 }
 
 // WantedBy reports whether a webhook subscribes to the topic. In Slack, the reminder about certificates

@@ -29,6 +29,10 @@ func newCmdReportRevocations() *cmdutil.Command {
 			and "tested" if its running service rejected a sample. A certificate that can authenticate
 			a server is "loaded" at best.
 
+			Without --cert, the report lists only keys. It warns if certificates are revoked too, and
+			names the consumers that may still accept one. To list them, run
+			"chancery cert list --status revoked".
+
 			With --require, the exit code is 5 if a machine is below that state, if a revocation has
 			no registered verifier, or if nothing is revoked.`,
 		Examples: []string{
@@ -83,6 +87,12 @@ func reportRevocations(s *cmdutil.Session) error {
 		v = verifierTable(l.Items)
 	}
 	v.Value = l
+	isTable := s.IsText() || s.Format == output.FormatTable || s.Format == output.FormatWide
+	if isTable && len(l.Items) == 0 && len(l.Warnings) > 0 && !s.IsSet("cert") {
+		// The usual "none" would contradict a warning about revoked certificates.
+		s.Notef("found no revoked key")
+		return checkRequired(l.Items, required)
+	}
 	return errors.Join(s.PrintPage(v, l.Next), checkRequired(l.Items, required))
 }
 

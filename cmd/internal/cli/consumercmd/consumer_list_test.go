@@ -2,6 +2,7 @@ package consumercmd_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
@@ -21,5 +22,20 @@ func TestConsumerNames(t *testing.T) {
 	got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) { clitest.Respond(w, list) }, "consumer list -o name")
 	if got.Code != cmdutil.ExitOK || got.Stdout != "deploy-eu\ndeploy-us\n" {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestConsumerListShowsTrust(t *testing.T) {
+	for trust, want := range map[wire.TrustState]string{
+		wire.TrustRevoked: "behind - trusts",
+		wire.TrustLoaded:  "confirmed - loaded",
+		"":                "confirmed - unknown", // from an older node
+	} {
+		key := wire.ConsumerKey{Key: "corp", Confirmed: 1, Expect: 1, LastSeenAt: 1, Trust: trust}
+		list := wire.ConsumerList{Items: []wire.ConsumerView{{Name: "edge", Class: "required", Owner: "o", Keys: []wire.ConsumerKey{key}}}}
+		got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) { clitest.Respond(w, list) }, "consumer list")
+		if cells := strings.Fields(got.Stdout); len(cells) < 3 || cells[len(cells)-3]+" - "+cells[len(cells)-1] != want {
+			t.Errorf("got %+v, want %s", got, want)
+		}
 	}
 }
