@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -16,6 +17,8 @@ var (
 	estateScript string
 	//go:embed testdata/console/large.js
 	largeEstateScript string
+	//go:embed testdata/console/answers.js
+	answersScript string
 )
 
 func TestConsoleTrustMap(t *testing.T) {
@@ -38,8 +41,12 @@ func TestConsoleTrustMap(t *testing.T) {
 		b.width(width)
 		b.shows("map", "corp-root 7 certificates", "logins 1 certificate", "mirror trusts revoked", "envoy unknown", "postgres trusts revoked", verifier+" loaded, not tested")
 		b.shows("map?owner="+url.QueryEscape(owner), "2 keys", "releases")
-		b.shows("map/corp-root", "Valid certificates 7 ", "CAs and keys below 4 ", "Registered verifiers 4 ", "cert-manager", owner)
+		b.shows("map/corp-root", "Valid certificates 7 ", "CAs and keys below 4 ", "Consumers 4 ", "cert-manager", owner)
 		b.shows("issuers/corp-root", "web-ca", owner, "Download root certificates")
+		b.shows("overview", "Something revoked is still accepted.", "2 of 5 consumers", "mirror on 1 machine", "Nothing is late")
+		b.shows("revocations", "postgres on 1 machine")
+		b.shows("certificates/"+strings.ToLower(strings.TrimPrefix(serial, "serial=")), "Who still accepts it? postgres", machine+" ")
+		b.shows("keys", "artifact, ES256", "leaked, still trusted", "1 consumer trusts revoked")
 		b.shows("consumers", "5 consumers", owner)
 		b.shows("consumers/"+verifier, owner, machine, "not probed")
 		b.shows("principals", "admin:pay-*")
@@ -53,8 +60,9 @@ func TestConsoleTrustMap(t *testing.T) {
 			t.Errorf("a leaked key with %s is shown as %q", node, got)
 		}
 	}
-	b.shows("map/pay-receipts", "Verifiers Unknown")
-	b.shows("overview", "SSH certificate for root expires")
+	b.shows("map/pay-receipts", "Consumers Unknown")
+	b.checkAnswers()
+	b.checkCertificatePages()
 	b.shows("log?f=off", "releases v1 was revoked", "of data-ca revoked", "no older results")
 	b.shows("log?f=all", "Older records have not been searched")
 	b.shows(b.run(`return document.querySelector('.pager a').hash.slice(2)`), "Newest")
@@ -92,10 +100,48 @@ func (b *browser) shows(page string, want ...string) string {
 	return text
 }
 
+// checkAnswers gives the overview responses that a healthy test cluster does not produce.
+func (b *browser) checkAnswers() {
+	b.t.Helper()
+	if failures := b.run(answersScript); failures != "" {
+		b.t.Errorf("the overview's answers are wrong:\n%s", failures)
+	}
+}
+
+func (b *browser) checkCertificatePages() {
+	b.t.Helper()
+	b.shows("certificates", "7 certificates expire within five weeks")
+	if got := b.run(`return String([...document.querySelectorAll('.cal b')].reduce((sum, e) => sum + Number(e.textContent), 0))`); got != "7" {
+		b.t.Errorf("the days of the calendar add up to %s, want 7", got)
+	}
+	b.run(`const e = document.querySelector('main select'); e.value = 'mesh-ca'; e.dispatchEvent(new Event('input', { bubbles: true })); return ''`)
+	b.wait("the certificates of one issuer", `location.hash === '#/certificates?issuer=mesh-ca' && document.querySelector('h1').textContent === '2 current certificates of mesh-ca'`)
+
+	names := func() []string {
+		return strings.Fields(b.run(`return [...document.querySelectorAll('main td:first-child b')].map(e => e.textContent).join(' ')`))
+	}
+	link := func(text string) string {
+		return b.run(`return [...document.querySelectorAll('.pager a')].find(e => e.textContent === arguments[0])?.hash.slice(2) || ''`, text)
+	}
+	b.visit("certificates?q=test")
+	want := names()
+	usual := b.run(`const usual = rowsPerPage; rowsPerPage = 3; return String(usual)`)
+	defer b.run(`rowsPerPage = Number(arguments[0]); return ''`, usual)
+	var got []string
+	for page := "certificates?q=test"; page != "" && len(got) <= len(want); page = link("Next") {
+		b.visit(page)
+		got = append(got, names()...)
+	}
+	if len(want) != 7 || !slices.Equal(got, want) {
+		b.t.Fatalf("the pages list %v, want the 7 certificates %v", got, want)
+	}
+	b.shows(link("Previous"), "Page 2", want[3])
+}
+
 func (b *browser) checkTeamLead(hiddenKID string) {
 	b.t.Helper()
 	for page, want := range map[string]string{
-		"map": "pay-receipts", "map/corp-root": "Signers 2+", "map/data-ca": "postgres unknown", "consumers/pay-gateway": "pay-ca",
+		"map": "pay-receipts", "map/corp-root": "Signers 2+", "map/data-ca": "postgres unknown", "renewals?f=all": "api.pay.test",
 		"principals": "pay-api", "principals/pay-api": "pay-receipts", "log?f=all": "pay-receipts was created", "search?q=" + hiddenKID: "Nothing found",
 	} {
 		text := b.shows(page, want, "Your roles may hide")
@@ -105,6 +151,9 @@ func (b *browser) checkTeamLead(hiddenKID string) {
 			}
 		}
 	}
+	// A lead may read all consumers, so their pages hide nothing.
+	b.shows("consumers/pay-gateway", "pay-ca trusts revoked")
+	b.shows("overview", "of 5 consumers", "Your roles may hide the tokens and keys of others")
 	b.shows("map/data-ca", "not checked")
 	b.visit("keys")
 	b.wait("the number of readable keys in the sidebar",

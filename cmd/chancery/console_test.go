@@ -58,7 +58,7 @@ func TestConsole(t *testing.T) {
 	signIn(t, b, env)
 	for _, width := range []int{1280, 400} {
 		b.width(width)
-		for _, page := range []string{"overview", "keys", "keys/ci", "keys/web", "keys/apt", "keys/nosuch", "issuers", "issuers/corp", "issuers/nosuch", "revocations", "certificates", "certificates?f=late", "certificates?q=vpn", "approvals", "approvals/" + ended, "approvals/" + open, "log", "log?f=all", "log?key=ci", "log/3", "nodes"} {
+		for _, page := range []string{"overview", "keys", "keys/ci", "keys/web", "keys/apt", "keys/nosuch", "issuers", "issuers/corp", "issuers/nosuch", "revocations", "certificates", "certificates?f=late", "certificates?q=vpn", "renewals", "renewals?f=all", "approvals", "approvals/" + ended, "approvals/" + open, "log", "log?f=all", "log?key=ci", "log/3", "nodes"} {
 			b.visit(page)
 		}
 	}
@@ -68,7 +68,7 @@ func TestConsole(t *testing.T) {
 	}
 	for page, want := range map[string]string{
 		"approvals/" + ended: "Executed", "approvals/" + open: "1 more approval needed, from ann", "approvals": "Executed",
-		"overview": "vpn.corp.test expires", "certificates": "pki@example.com",
+		"overview": "vpn.corp.test", "certificates": "pki@example.com",
 		"nodes":   "n3 has the only live copy of",
 		"issuers": "under corp-root", "issuers/corp": "distributed", "keys/corp-root": "singleton, on n3", "keys/apt": "generated once, and copied to each holder",
 	} {
@@ -104,7 +104,7 @@ func TestConsole(t *testing.T) {
 	}
 	if got := b.run(`const real = status, k = { name: 'k', state: 'active', rotation: { next: 'activate', version: 4, waits_for: [] } };
 		status = { ...real, problems: [{ code: 'no_key_pair', severity: 'warning', subject: 'k' }] };
-		try { return keyState(k)[1] + '; ' + comesNext(k).textContent } finally { status = real }`); got != "signs; the next version has no holder, so it cannot sign" {
+		try { return keyState(k)[1] + '; ' + comesNext(k).textContent } finally { status = real }`); got != "active; the next version has no holder, so it cannot sign" {
 		t.Errorf("a key whose next version has no holder = %q", got)
 	}
 	if got := b.run(`const p = subject => ({ code: 'holder_missing', severity: 'warning', subject, message: 'no copy', group: '3 copies are missing' });
@@ -139,8 +139,8 @@ func signIn(t *testing.T, b *browser, env []string) {
 		t.Errorf("signing in, the browser complains:\n%s", bad)
 	}
 	asked := strings.Fields(b.run(`return [...new Set(performance.getEntriesByType('resource').map(e => e.name))].join(' ')`))
-	if len(asked) < 4 || len(asked)+2 > 8 { // the page itself, and the stream of events, which never ends
-		t.Errorf("the first view takes more than 8 requests: the page, the events and %v", asked)
+	if len(asked) < 4 || len(asked)+2 > 10 { // the page itself, and the stream of events, which never ends
+		t.Errorf("the first view takes more than 10 requests: the page, the events and %v", asked)
 	}
 	second := b.run(`const r = new XMLHttpRequest(); r.open('POST', '/console/session', false); r.send(JSON.stringify({ code: arguments[0] })); return String(r.status)`, link[strings.IndexByte(link, '#')+1:])
 	if second != "401" {
@@ -214,7 +214,7 @@ func (b *browser) follow(env []string, dir string) {
 	if first := b.run(`return toldSoFar[0]`); !strings.HasPrefix(first, "Not yet: ") || !strings.Contains(first, "n3 may") { // the others may be slow
 		b.t.Errorf("while a node may sign, the page says %q", first)
 	}
-	if text := b.visit("overview"); !strings.Contains(text, "Signing works, on 2 of 3 nodes") || !strings.Contains(text, "deploy may still trust it: ask deploy@example.com") {
+	if text := b.visit("overview"); !strings.Contains(text, "Signing works, on 2 of 3 nodes") || strings.Count(text, "ci has leaked") != 1 || !strings.Contains(text, "ask deploy@example.com") {
 		b.t.Errorf("a node is dead and a leaked key trusted:\n%s", text)
 	}
 }

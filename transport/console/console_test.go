@@ -96,8 +96,8 @@ func TestPage(t *testing.T) {
 	if found := regexp.MustCompile(`(src|href)="[^#d]`).FindString(page); found != "" {
 		t.Errorf("the page asks for something more: %s", found)
 	}
-	if small := send(h, "GET", wire.PathConsole, "", "Accept-Encoding", "gzip").Body.Len(); len(page) > 150_000 || small > 48_000 {
-		t.Errorf("the console has %d bytes, %d compressed: at most 150,000 and 48,000", len(page), small)
+	if small := send(h, "GET", wire.PathConsole, "", "Accept-Encoding", "gzip").Body.Len(); len(page) > 160_000 || small > 52_000 {
+		t.Errorf("the console has %d bytes, %d compressed: at most 160,000 and 52,000", len(page), small)
 	}
 	if again := send(h, "GET", wire.PathConsole, "", "If-None-Match", w.Header().Get("ETag")); again.Code != http.StatusNotModified {
 		t.Errorf("again: %d", again.Code)
@@ -135,7 +135,7 @@ func TestContrast(t *testing.T) {
 			check(over, 3, "edge")
 		}
 		check("redbg", 4.5, "ink", "red", "soft", "amber")
-		check("greenbg", 4.5, "ink")
+		check("greenbg", 4.5, "ink", "soft")
 	}
 }
 

@@ -79,7 +79,7 @@ async function searchBackwards(path, cursor) {
 }
 
 // changesSilently reports whether a response can change without an event, as when a verifier's report expires.
-const changesSilently = path => /^(reports\/trust|consumers)/.test(path) || (path.startsWith('audit') && !path.includes('cursor='));
+const changesSilently = path => /^(reports\/(trust|renewals|revocations)|consumers)/.test(path) || (path.startsWith('audit') && !path.includes('cursor='));
 
 // concerns says whether an event can change an answer. Names in paths spare those of other keys.
 function concerns(event, path) {
@@ -88,6 +88,9 @@ function concerns(event, path) {
   if (what === 'log' || what === 'events') return !path.includes('cursor=');
   if (path.startsWith(trustReport)) return event.kind !== 'cert.issued' && !['signature', 'token', 'responder'].includes(about);
   if (what === 'principals') return ['principal', 'token', 'consumer'].includes(about);
+  // Issuing is too frequent to refresh these lists, which are also polled.
+  if (path.startsWith('reports/renewals')) return event.kind !== 'cert.issued' && ['cert', 'issuer', 'token'].includes(about);
+  if (about === 'cert' && (what === 'consumers' || path.startsWith('reports/revocations'))) return event.kind !== 'cert.issued';
   if (about === 'cert' || about === 'issuer') return what === 'certificates' || path === 'reports/certificates';
   if (about === 'signature') return what === 'keys' && name === event.key;
   if (['token', 'principal', 'crl', 'responder', 'profile'].includes(about)) return false;

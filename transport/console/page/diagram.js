@@ -64,7 +64,7 @@ function diagram(left, rows, right) {
   placeBeside(left, height);
   placeBeside(right, height);
   [...left, ...rows, ...right].forEach((card, i) => { card.id = 'c' + i; });
-  const map = h('div', { class: 'map' }, drawColumn('CAs and keys', rows), drawEdges(right, 100, height), drawColumn('Verifiers', right),
+  const map = h('div', { class: 'map' }, drawColumn('CAs and keys', rows), drawEdges(right, 100, height), drawColumn('Consumers', right),
     drawColumn('Signers', left), drawEdges(left, 0, height));
   highlight(map);
   return map;

@@ -3,13 +3,13 @@
 let me = null; // who the node takes this browser for
 const $ = selector => document.querySelector(selector);
 const pages = { overview: overviewPage, map: mapPage, keys: keysPage, issuers: issuersPage, certificates: certificatesPage, consumers: consumersPage, principals: principalsPage,
-  revocations: revocationsPage, approvals: approvalsPage, log: logPage, denials: denialsPage, nodes: nodesPage, search: searchPage };
-const menu = [['overview', 'Overview', 'o'], ['map', 'Trust map', 'm'], ['keys', 'Keys', 'k'], ['issuers', 'Issuers', 'i'], ['certificates', 'Certificates', 'c'], ['consumers', 'Consumers', 'v'],
+  renewals: renewalsPage, revocations: revocationsPage, approvals: approvalsPage, log: logPage, denials: denialsPage, nodes: nodesPage, search: searchPage };
+const menu = [['overview', 'Overview', 'o'], ['map', 'Trust map', 'm'], ['keys', 'Keys', 'k'], ['issuers', 'Issuers', 'i'], ['certificates', 'Certificates', 'c'], ['renewals', 'Renewals', 'e'], ['consumers', 'Consumers', 'v'],
   ['principals', 'Principals', 'p'], ['revocations', 'Revocations', 'r'], ['approvals', 'Approvals', 'a'], ['log', 'Log', 'l'], ['denials', 'Denials', 'x'], ['nodes', 'Nodes', 'n']];
 
 // counts stand beside the names of pages, where there is something to say.
 function counts(s) {
-  const open = new Set([...s.open_fences.map(f => f.key || f.index), ...s.problems.filter(p => p.code === 'leaked_key_trusted').map(p => p.subject)]).size, late = answers.get('reports/certificates')?.value?.late;
+  const open = new Set([...s.open_fences.map(f => f.key || f.index), ...doubts().map(p => p.subject)]).size, late = answers.get('reports/certificates')?.value?.late;
   return { revocations: open ? open + ' open' : '', certificates: late ? number(late) + ' late' : '', nodes: s.nodes.filter(signs).length + '/' + s.nodes.length };
 }
 
@@ -25,10 +25,16 @@ async function readableCounts(s) {
 
 function drawFrame(page, readable) {
   const n = status ? { ...counts(status), ...readable } : {};
-  patchAll($('nav'), [...menu.map(([to, name, key]) => h('a', { href: '#/' + to, title: 'g ' + key, 'aria-current': to === page ? 'page' : null }, name, n[to] && soft(n[to]))),
+  const pageName = menu.find(([to]) => to === page)?.[1];
+  const opener = h('button', { class: 'plain opener', type: 'button', 'data-do': 'menu', 'aria-expanded': String(menuIsOpen()) }, b(pageName), 'Menu');
+  patchAll($('nav'), [opener, ...menu.map(([to, name, key]) => h('a', { href: '#/' + to, title: 'g ' + key, 'aria-current': to === page ? 'page' : null }, name, n[to] && soft(n[to]))),
     h('p', {}, 'Signed in as ', principalLink(me.principal), me.person && [' (', me.person, ')'], '. The console is read-only.'), h('p', {}, me.token_id && h('button', { class: 'plain', type: 'button', 'data-do': 'out' }, 'Sign out')), h('p', {}, h('button', { class: 'plain', type: 'button', 'data-do': 'help' }, 'Keyboard: ', h('kbd', {}, '?')))]);
-  if (status) patchAll($('#fresh'), [b(status.cluster), h('span', { class: 'wide' }, ', status from ' + status.answered_by), ' ', at(status.as_of)]);
+  if (status) patchAll($('#fresh'), [b(status.cluster), h('span', { class: 'wide' }, ', status from ', status.answered_by, ' at ', fixed(status.as_of, clock(status.as_of) + ' UTC'))]);
 }
+
+// On a narrow screen, the menu is one row until it is opened.
+const menuIsOpen = () => $('nav .opener')?.getAttribute('aria-expanded') === 'true';
+const openMenu = open => $('nav .opener')?.setAttribute('aria-expanded', String(open));
 
 // patch brings a part of the page up to date and keeps what is in it: focus, selection, text
 // that is being typed. Whatever a click does is found by attributes, see below.
@@ -37,9 +43,10 @@ function patch(old, fresh) {
   if (old.nodeType === Node.TEXT_NODE) { if (old.data !== fresh.data) old.data = fresh.data; return; }
   for (const { name } of [...old.attributes]) if (!fresh.hasAttribute(name) && name !== 'style' && name !== 'open') old.removeAttribute(name);
   for (const { name, value } of fresh.attributes) if (name !== 'style' && old.getAttribute(name) !== value) old.setAttribute(name, value);
-  if (old.dataset.filter && old !== document.activeElement) old.value = fresh.value;
   if (old.style.cssText !== fresh.style.cssText) old.style.cssText = fresh.style.cssText;
+  const { value } = fresh; // a select loses it when its options move
   patchAll(old, [...fresh.childNodes]);
+  if (old.dataset.filter && old !== document.activeElement) old.value = value;
 }
 
 function patchAll(parent, children) {
@@ -169,10 +176,12 @@ document.addEventListener('click', e => {
   else if (button?.dataset.do === 'out') signOut();
   else if (button?.dataset.do === 'sso') startSSO(button.dataset.provider, button.dataset.principal);
   else if (button?.dataset.do === 'help') $('dialog').showModal();
+  else if (button?.dataset.do === 'menu') openMenu(!menuIsOpen());
   else if (button?.dataset.do === 'theme') theme();
   else if (button?.dataset.do === 'close') $('dialog').close();
   else if (time && !time.closest('a') && !time.hasAttribute('data-fixed')) { exactly = !exactly; show(true); }
   if (e.target.closest('#hits a')) closeSearch();
+  if (e.target.closest('a')) openMenu(false);
   if (e.target.closest('.skip')) { e.preventDefault(); $('main').focus(); }
 });
 
@@ -203,7 +212,7 @@ document.addEventListener('keydown', e => {
     if (e.key === 'Enter') choose();
     if (e.key === 'Escape') closeSearch();
   }
-  if (e.ctrlKey || e.metaKey || e.altKey || /INPUT|TEXTAREA/.test(e.target.tagName)) return;
+  if (e.ctrlKey || e.metaKey || e.altKey || /INPUT|SELECT|TEXTAREA/.test(e.target.tagName)) return;
   const go = e.timeStamp - chord < 1200 && menu.find(m => m[2] === e.key);
   chord = e.key === 'g' ? e.timeStamp : 0;
   if (go) location.hash = '#/' + go[0];

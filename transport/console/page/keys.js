@@ -14,7 +14,20 @@ function custodyFacts(k) {
     shared && ['Escrow key', escrow ? h('code', { title: 'SHA-256 ' + escrow }, escrow.slice(0, 16)) : 'none']];
 }
 
-const keyState = k => cannotSign(k) ? ['red', 'cannot sign'] : ({ active: ['ok', 'signs'], suspended: ['amber', 'suspended'], 'pre-activation': ['idle', 'does not sign yet'], compromised: ['red', 'compromised'] })[k.state] || ['idle', 'retired'];
+function keyState(k) {
+  if (cannotSign(k)) return ['red', 'cannot sign'];
+  return [{ active: 'ok', suspended: 'amber', compromised: 'red' }[k.state] || 'idle', k.state];
+}
+
+// keyStateCell puts a leak, or a revocation that a consumer lacks, before the state of the active version.
+function keyStateCell(k, consumers = []) {
+  const [kind, label] = keyState(k);
+  const own = [label, k.active_version > 0 && soft(' v' + k.active_version)];
+  if (leaks().some(p => p.subject === k.name)) return [mark('red'), a('revocations', 'leaked, still trusted'), small(own)];
+  const trusting = consumers.filter(c => c.state === 'trusts').length;
+  if (trusting > 0) return [mark('red'), a('keys/' + address(k.name), many(trusting, 'consumer'), trusting > 1 ? ' trust' : ' trusts', ' revoked'), small(own)];
+  return [mark(kind), own];
+}
 
 // comesNext is what happens to a key, in one line.
 function comesNext(k) {
@@ -35,16 +48,22 @@ const purposes = { prod: /code|artifact/, token: /token|assertion/, certificate:
 async function keysPage(name, q) {
   if (name) return keyPage(name);
   const kind = q.get('f') || '', text = (q.get('q') || '').toLowerCase(), ask = text && status?.keys.total > 1000 ? '&match=' + encodeURIComponent(text) : '';
-  const [keys, rotations] = await Promise.all([need('keys?limit=1000' + ask), may('rotations?state=all&limit=1000')]);
+  const [keys, rotations, trust] = await Promise.all([need('keys?limit=1000' + ask), may('rotations?state=all&limit=1000'), readTrust()]);
   const plans = new Map((rotations?.items || []).map(r => [r.key, r]));
   const found = keys.items.filter(k => (!kind || (kind === 'ended' ? !k.active_version : purposes[kind]?.test(k.purpose)))
     && [k.name, k.owner, k.business_reason].some(s => s.toLowerCase().includes(text)));
+  const consumers = new Map(trust.items.map(n => [n.name, n.verifiers]));
+  const row = k => [
+    [a('keys/' + address(k.name), b(k.name)), small(k.purpose, ', ', k.alg, /imported|adopted/.test(k.provenance) && [', ', k.provenance])],
+    k.business_reason,
+    soft(ownerName(k.owner)),
+    keyStateCell(k, consumers.get(k.name)),
+    plans.has(k.name) ? comesNext(plans.get(k.name)) : ''];
   return [title(keys.next ? 'More than ' : '', kind || text ? number(found.length) + ' of ' : '', many((!keys.warnings && status?.keys.total) || keys.items.length, 'key')),
     lead('A cluster-wide admin, operator or auditor can export the inventory: ', command('chancery report inventory -o csv')),
     h('div', { class: 'chips' }, filter('keys', q.get('q') || '', 'Name, owner or reason'),
       chips('keys' + (kind && '?f=' + kind), [['keys', 'All'], ['keys?f=prod', 'Code and artifacts'], ['keys?f=token', 'JWTs'], ['keys?f=certificate', 'X.509 and SSH CAs'], ['keys?f=ended', 'No active version']])),
-    notices(keys), table(['Key', '=Business reason', 'Owner', 'State', '=Next step'], found.slice(0, most).map(k => [[a('keys/' + address(k.name), b(k.name)), small(k.custody, /imported|adopted/.test(k.provenance) && [', ', k.provenance])], k.business_reason, soft(ownerName(k.owner)),
-      [mark(keyState(k)[0]), keyState(k)[1], k.active_version > 0 && soft(' v' + k.active_version)], plans.has(k.name) ? comesNext(plans.get(k.name)) : '']),
+    notices(keys, trust), table(['Key', '=Business reason', '=Owner', '=State', '=Next step'], found.slice(0, most).map(row),
       keys.items.length ? 'No keys match.' : 'There is no key yet, or none that you may see.'), rest(found.length, keys.next)];
 }
 
@@ -81,21 +100,20 @@ function signaturesOf(k) {
   return h('div', { class: 'cols' },
     section('Signatures per day', signed(report) === 0 ? h('p', { class: 'soft' }, 'None ', none()) : [h('div', { class: 'days', role: 'img', 'aria-label': many(signed(report), 'signature') + ' in 30 days' }, counts.map(([d, n]) => h('i', { title: number(n) + ' on ' + d, style: { height: n / top * 100 + '%' } }))),
       h('p', { class: 'under' }, h('span', {}, '30 days ago'), h('span', {}, 'at most ' + number(top) + ' a day'), h('span', {}, 'today'))],
-      report.canaries > 0 && h('p', { class: 'soft' }, 'Not counted: ', many(report.canaries, 'test signature'), ' (canaries) for verifiers.'),
+      report.canaries > 0 && h('p', { class: 'soft' }, 'Not counted: ', many(report.canaries, 'test signature'), ' (canaries) for consumers.'),
       (report.warnings || []).map(w => h('p', { class: 'soft' }, capital(w), '.')),
       silent.length > 0 && h('p', { class: 'amber' }, 'Without all of ', list(silent), ': there may be more.')),
     section('Signatures by caller', table(['Caller', '>Signatures'], report.callers.filter(c => signed(c) > 0 || c.open > 0).map(c => [b(c.caller), number(signed(c))]), ['None ', none()])));
 }
 
-function verifiers(k, consumers, trust) {
-  if (!consumers) return section('Verifiers', h('p', { class: 'soft' }, 'Unknown: your roles do not allow you to read consumers.'));
-  const verifierOf = verifierIndex(trust);
+function consumersOfKey(k, consumers) {
+  if (!consumers) return section('Consumers', h('p', { class: 'soft' }, 'Unknown: your roles do not allow you to read consumers.'));
   const row = c => {
     const own = c.keys.find(x => x.key === k.name);
-    return [[consumerLink(c.name), c.class !== 'required' && soft(' ' + c.class), small(c.owner, ' ', c.contact)], verifierCell(verifierOf(c.name, k.name)),
+    return [[consumerLink(c.name), c.class !== 'required' && soft(' ' + c.class), small(c.owner, ' ', c.contact)], trustCell({ ...own, retired_at: c.retired_at }),
       `${own.confirmed} of ${own.expect} expected`, at(own.last_seen_at)];
   };
-  return [section('Verifiers', notices(consumers), table(['Consumer', '=State', '=Machines with current keys', 'Last report'], consumers.items.map(row), 'Unknown: no verifier is registered for this key.')),
+  return [section('Consumers', notices(consumers), table(['Consumer', '=State', '=Machines with current keys', 'Last report'], consumers.items.map(row), 'Unknown: no consumer is registered for this key.')),
     unregisteredClients(consumers.shadow)];
 }
 
@@ -112,7 +130,7 @@ function keyPairs(k) {
 }
 
 async function keyPage(name) {
-  const path = address(name), [k, consumers, gone, trust] = await Promise.all([may('keys/' + path), readAll(everyConsumer + '&key=' + path), may('reports/revocations?key=' + path), readTrust()]);
+  const path = address(name), [k, consumers, gone] = await Promise.all([may('keys/' + path), readAll(everyConsumer + '&key=' + path), may('reports/revocations?key=' + path)]);
   if (!k) return notFound('keys', 'Keys', 'Key', name);
   const root = k.purpose === 'certificate' && (await may('issuers/' + path))?.kind === 'root';
   const revocations = gone?.items || [], leaked = revocations.find(r => r.consumers_still_trusting.length), word = quoted(k.name);
@@ -122,7 +140,7 @@ async function keyPage(name) {
     facts([['Owner', ownerName(k.owner)], ['Purpose', k.purpose + ', ' + k.alg], ...custodyFacts(k), ['Created', [at(k.created.at), ' by ', k.created.by]], ['Approved by', list(k.created.approvals.map(x => x.by)) || 'nobody: it needed no approval'], k.policy && ['Rotates', +k.policy.rotate_every.replace(/\D+$/, '') ? 'every ' + lengthOf(k.policy.rotate_every) : 'by hand'],
       k.policy && ['Published before use', lengthOf(k.policy.lead)], ['Next owner review', k.business_reason_confirm_by ? at(k.business_reason_confirm_by) : 'never'],
       Object.keys(k.labels).length > 0 && ['Labels', Object.entries(k.labels).map(([name, value]) => name + '=' + value).join(', ')]]),
-    section('Versions', lifeOf(k.versions)), verifiers(k, consumers, trust), signaturesOf(k), keyPairs(k),
+    section('Versions', lifeOf(k.versions)), consumersOfKey(k, consumers), signaturesOf(k), keyPairs(k),
     section('Commands', commands([root && ['It has leaked: create a new root', 'chancery issuer create NEW_ROOT --root --owner OWNER --reason TEXT'],
       !root && ['It has leaked: preview the replacement', `chancery key replace ${word} --emergency --reason keyCompromise`], !root && ['It has leaked: replace it', `chancery key replace ${word} --emergency --reason keyCompromise`, true],
       ['Rotate', 'chancery key rotate ' + word], ['Export public keys', `chancery key export ${word} --format jwks`], ['List signatures (cluster-wide admin or auditor)', 'chancery report signatures ' + word]])),

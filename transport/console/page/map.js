@@ -89,8 +89,8 @@ function drawMap(rows, view, showsSigners = () => true) {
   const placed = rows.flatMap(row => row.nodes.map(node => ({ row, node })));
   const signing = signerCards(placed.filter(p => showsSigners(p.node)), view);
   const verifying = sideCards(placed.flatMap(p => p.node.verifiers.map(v => ({ ...p, name: v.consumer, state: verifierState(v) }))), 'consumers');
-  return [diagram(fitColumn(signing, 'signer', view), rows, fitColumn(verifying, 'verifier', view)),
-    h('p', { class: 'soft after' }, 'Only registered verifiers are shown. Their state covers revoked keys and each CA’s latest certificate revocation; for earlier ones, run chancery report revocations. A CA’s count includes the CAs below it, and can be a minute old. It omits the cluster’s own certificates, such as those of its nodes, and any that it has no record of.')];
+  return [diagram(fitColumn(signing, 'signer', view), rows, fitColumn(verifying, 'consumer', view)),
+    h('p', { class: 'soft after' }, 'Verifiers that are not registered as consumers are not shown. A CA’s count includes the CAs below it, and can be a minute old. It omits the cluster’s own certificates, such as those of its nodes, and any that it has no record of.')];
 }
 
 async function mapPage(name, q) {
@@ -105,7 +105,7 @@ async function mapPage(name, q) {
   const inTree = n => n.issuer_kind || n.parent;
   const rows = [...treeCards(nodes.filter(inTree), view), ...standaloneCards(nodes.filter(n => !inTree(n)), view)];
   return [title('Trust map'), lead('Select a CA or key to see what breaks if you revoke it.'),
-    h('div', { class: 'chips' }, filter('map', q.get('q') || '', 'Key, owner, signer or verifier'), activeFilters('map', q, ['owner']),
+    h('div', { class: 'chips' }, filter('map', q.get('q') || '', 'Key, owner, signer or consumer'), activeFilters('map', q, ['owner']),
       soft(many(matches.length, 'key'), matches.some(isCA) && [', ', certificateLabel(matches)])),
     notices(trust, status), rows.length ? drawMap(rows, view) : h('p', { class: 'soft' }, 'No keys found.')];
 }
@@ -120,8 +120,8 @@ function impactFigures(affected, verifierCount, incomplete) {
     isCA(key) ? figure(certificateCount(affected), 'Valid certificates', 'stop verifying') : figure('All', 'Signatures', 'of the revoked versions stop verifying'),
     key.issuer_kind && figure(atLeast(affected.length - 1), 'CAs and keys below', 'lose this chain'),
     figure(atLeast(new Set(affected.flatMap(n => n.signers)).size), 'Signers', 'need another key'),
-    verifierCount ? figure(atLeast(verifierCount), 'Registered verifiers', key.issuer_kind === 'root' ? 'must remove this root' : 'trust it until they reload')
-      : figure('Unknown', 'Verifiers', 'no registered verifier was found'));
+    verifierCount ? figure(atLeast(verifierCount), 'Consumers', key.issuer_kind === 'root' ? 'must remove this root' : 'trust it until they reload')
+      : figure('Unknown', 'Consumers', 'none was found'));
 }
 
 function impactPage(name, trust, view) {
@@ -133,7 +133,7 @@ function impactPage(name, trust, view) {
   const names = new Set(affected.map(n => n.name)), otherChain = affected.slice(1).filter(n => !names.has(n.parent)).map(n => n.name);
   const warnings = [
     otherChain.length > 0 && `some certificates may stay valid, because only a former or cross-signed chain leads here from ${someOf(otherChain)}`,
-    siblings.length > 0 && `the verifiers of other CAs under the same root may also trust it: ${someOf(siblings)}`];
+    siblings.length > 0 && `the consumers of other CAs under the same root may also trust it: ${someOf(siblings)}`];
   const styleOf = node => node === key ? 'lost chosen' : lost.has(node) ? 'lost' : '';
   return [back, title('What breaks if ', h('span', { class: 'whole' }, name), ' is revoked?'),
     lead('The shaded cards are lost if all its versions are revoked as compromised. ', a((key.issuer_kind ? 'issuers/' : 'keys/') + address(name), 'Details of ', name)),

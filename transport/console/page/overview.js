@@ -1,4 +1,4 @@
-// What is wrong, what comes next, and whether nodes sign.
+// Who still accepts something revoked, what must be renewed, what else is wrong, and what comes next.
 
 // timed turns the times in a sentence of the API into times that people read.
 const timed = text => text.split(/(\d{4}-\d\d-\d\dT[\d:.]+Z)/).map((part, i) => i % 2 ? fixed(part, day(part) === day(now()) ? clock(part) + ' UTC' : utc(part)) : part);
@@ -8,7 +8,7 @@ const silent = n => n.state === 'unreachable', signs = n => n.lease.usable && !s
 const signers = s => s.nodes.filter(n => n.roles.includes('signer'));
 
 const ofKey = /^(rotation_|instance_|no_active_version|business_reason|leaked_key|key_|no_key_pair|pinned_|holder_|single_holder|shared_key|transfer_|imported_)/;
-const ofIssuer = /^(crl_|revocation_unpublished|reissue_|certificates_unverifiable|issuer_)/, ofUnusableKey = /^(key_unavailable|no_key_pair|key_pairs_wait)$/;
+const ofIssuer = /^(crl_|chain_expiring|revocation_unpublished|reissue_|certificates_unverifiable|issuer_)/, ofUnusableKey = /^(key_unavailable|no_key_pair|key_pairs_wait)$/;
 
 // subjectOf leads from a problem to the page about it.
 function subjectOf(p, s) {
@@ -42,19 +42,38 @@ function problemsOf(...names) {
 
 const forMe = p => p.approvers.includes(me.principal) && p.requested_by !== me.principal && !p.approvals.some(x => x.by === me.principal);
 
-// A critical problem with one of these codes replaces the headline about signing.
-const headlines = [[/^(crl_expired|certificates_unverifiable)$/, 'Verifiers reject certificates. '], [/^revocation_unpublished$/, 'A revocation is on no CRL. '], [ofUnusableKey, 'Some keys cannot sign. ']];
+// A critical problem with one of these codes has a headline of its own.
+const headlines = [[/^(crl_expired|certificates_unverifiable)$/, 'Verifiers reject certificates.'], [/^revocation_unpublished$/, 'A revocation is on no CRL.'], [ofUnusableKey, 'Some keys cannot sign.']];
 
-function verdict(s, red, others) {
-  const all = signers(s).length, sign = signers(s).filter(signs).length;
-  const works = sign === 0 ? signers(s).some(n => n.lease.usable) ? 'No node is known to sign. ' : 'No node signs. ' : sign === all ? 'Every node signs. ' : 'Signing works, on ' + sign + ' of ' + many(all, 'node') + '. ';
-  if (!red && !others) return works + (s.warnings?.length ? 'No problems are visible to you.' : 'Nothing is wrong.');
-  const headline = sign > 0 && headlines.find(([code]) => s.problems.some(p => p.severity === 'critical' && code.test(p.code)))?.[1];
-  return (headline || works) + [red && many(red, 'critical problem'), others && many(others, 'warning')].filter(Boolean).join(', ') + '.';
+function signingSummary(s) {
+  const all = signers(s).length;
+  const signing = signers(s).filter(signs).length;
+  if (signing === 0) return signers(s).some(n => n.lease.usable) ? 'No node is known to sign.' : 'No node signs.';
+  return signing === all ? 'Every node signs.' : `Signing works, on ${signing} of ${many(all, 'node')}.`;
+}
+
+function problemCounts(problems) {
+  const critical = problems.filter(p => p.severity === 'critical').length;
+  const warnings = problems.length - critical;
+  return [critical > 0 && many(critical, 'critical problem'), warnings > 0 && many(warnings, 'warning')].filter(Boolean).join(', ');
+}
+
+// headline names the most urgent matter. It reports that nothing is wrong only if both answers are known.
+function headline(s, accepted, renewals, others) {
+  const critical = others.filter(p => p.severity === 'critical');
+  if (!signers(s).some(signs)) return signingSummary(s);
+  const known = headlines.find(([code]) => critical.some(p => code.test(p.code)));
+  if (known) return known[1];
+  if (accepted.kind === 'red') return accepted.unknown ? 'Something revoked may still be accepted.' : 'Something revoked is still accepted.';
+  if (critical.length > 0) return problemCounts(critical) + '.';
+  if (renewals.kind !== 'ok' && !renewals.unknown) return 'Something must be renewed.';
+  if (others.length > 0) return problemCounts(others) + '.';
+  if (accepted.unknown || renewals.unknown) return 'No problem was found, but not everything is known.';
+  return s.warnings?.length ? 'No problems are visible to you.' : 'Nothing is wrong.';
 }
 
 // agenda is what happens by itself, or should, in the order of time.
-function agenda(rotations, days, proposals) {
+function agenda(rotations, proposals) {
   const out = [], add = (t, kind, ...text) => t && Date.parse(t) > now() && out.push({ t, kind, text });
   for (const k of rotations) {
     if (!k.rotation.paused) {
@@ -63,11 +82,6 @@ function agenda(rotations, days, proposals) {
       if (step.next === 'activate' && !nextHasNoHolder(k.key)) add(step.earliest_at, waits.length ? 'amber' : 'idle', key, ' v' + step.version + ' starts to sign', waits.length > 0 && ', if ' + haveLoaded(waits));
     }
     for (const old of k.rotation.retiring) if (old.next === 'withdraw') add(old.earliest_at, 'idle', a('keys/' + address(k.key), k.key), ' v' + old.version + ' is withdrawn');
-  }
-  for (const d of days.slice(0, 15)) {
-    for (const c of d.first) add(endOf(c), c.late ? 'amber' : 'idle', c.ssh ? 'SSH certificate for ' : 'Certificate for ', a('certificates/' + c.serial, c.name), ' expires', soft(c.late ? ' · not renewed by ' : ' · requested by ', c.requester));
-    const more = d.ending - d.first.length;
-    if (more > 0) add(d.day + 'T23:59:59Z', 'idle', a('certificates?day=' + d.day, many(more, 'more certificate')), more > 1 ? ' expire on that day' : ' expires on that day');
   }
   for (const p of proposals) add(p.expires_at, 'idle', a('approvals/' + address(p.id), wish(p)), ' expires without more approvals');
   return out.sort((x, y) => x.t < y.t ? -1 : 1);
@@ -82,25 +96,70 @@ function agendaList(entries) {
   }));
 }
 
-const nodeRow = n => h('tr', {}, h('td', {}, a('nodes/' + address(n.node), b(n.node)), small(n.state)),
-  h('td', {}, signs(n) ? [mark(), 'signs'] : n.lease.usable ? [mark('amber'), 'may sign'] : [mark(n.roles.includes('signer') ? 'red' : 'idle'), 'does not sign']),
-  h('td', { class: 'num soft' }, n.lease.usable && n.lease.expires_in_ms != null ? 'lease ' + span(n.lease.expires_in_ms) : 'no lease', n.staleness_ms != null && small('state ' + span(n.staleness_ms) + ' old')));
+// expiryList has a row for each of the next days on which certificates expire that are not late.
+function expiryList(report) {
+  const days = report.days.filter(d => d.ending > d.late).slice(0, expiryDays);
+  if (days.length === 0) return h('p', { class: 'soft' }, 'None within five weeks.');
+  const row = d => {
+    const count = d.ending - d.late;
+    const example = d.first.find(c => !c.late)?.name;
+    const text = example ? [example, count > 1 && ` and ${number(count - 1)} more`] : many(count, 'certificate');
+    return h('tr', {}, h('td', { class: 'soft' }, dayName(d.day)), h('td', {}, a('certificates?day=' + d.day, text)));
+  };
+  return h('table', {}, h('tbody', {}, days.map(row)));
+}
+
+function nodeSigning(n) {
+  if (signs(n)) return [mark(), 'signs'];
+  if (n.lease.usable) return [mark('amber'), 'may sign'];
+  return [mark(n.roles.includes('signer') ? 'red' : 'idle'), 'does not sign'];
+}
+
+const nodeRow = n => h('tr', {}, h('td', {}, a('nodes/' + address(n.node), b(n.node)), soft(' ', n.state)), h('td', {}, nodeSigning(n)));
 
 function backupLines(s) {
   const failed = n => s.problems.some(p => p.code === 'backup_failed' && p.subject === n.node), writers = nodesByName(s).filter(n => n.backup_at || failed(n));
   return writers.length ? writers.map(n => h('p', {}, mark(failed(n) && 'amber'), n.node, soft(failed(n) && ' is failing;', ' last written ', at(n.backup_at)))) : h('p', { class: 'soft' }, 'No node reports a backup.');
 }
 
+function approvalsRow(proposals) {
+  const mine = proposals.filter(forMe).length;
+  return h('li', {}, mark('idle'), b(a('approvals', 'approvals')),
+    h('div', {}, many(proposals.length, 'change'), proposals.length > 1 ? ' wait' : ' waits', mine > 0 && [', ', b(mine, ' for you')]),
+    h('div', {}, command('chancery proposal list')));
+}
+
+const agendaRows = 5;
+const expiryDays = 3;
+
 async function overviewPage() {
-  const [s, rotations, ending, waiting] = await Promise.all([need('status'), may('rotations?state=soon&limit=15'), may('reports/certificates'), status?.open_proposals ? may('proposals') : null]);
-  const proposals = waiting?.items || [], mine = proposals.filter(forMe).length, red = s.problems.filter(p => p.severity === 'critical').length, others = s.problems.length - red;
-  const next = agenda(rotations?.items || [], ending?.days || [], proposals);
-  return [title(verdict(s, red, others)), notices(s),
-    (s.problems.length > 0 || proposals.length > 0) && h('ul', { class: 'rows' }, groupedRows(s),
-      proposals.length > 0 && h('li', {}, mark('idle'), b(a('approvals', 'approvals')), h('div', {}, many(proposals.length, 'change'), proposals.length > 1 ? ' wait' : ' waits', mine > 0 && [', ', b(mine, ' for you')]), h('div', {}, command('chancery proposal list')))),
-    h('div', { class: 'cols' },
-      section('Upcoming', next.length ? agendaList(next.slice(0, 15)) : h('p', { class: 'soft' }, 'Nothing is scheduled.'), h('p', { class: 'after' }, a('certificates', 'Calendar of certificates'))),
-      h('div', {}, section('Nodes', h('table', {}, h('tbody', {}, nodesByName(s).map(nodeRow)))),
+  const [s, consumers, late, rotations, expiries, waiting] = await Promise.all([
+    need('status'),
+    attempt(readAll, everyConsumer),
+    attempt(may, lateRenewals),
+    attempt(may, 'rotations?state=soon&limit=15'),
+    attempt(may, 'reports/certificates'),
+    status?.open_proposals ? may('proposals') : null]);
+  const accepted = acceptedAnswer(consumers);
+  const renewals = renewalsAnswer(late);
+  const others = s.problems.filter(p => !accepted.covers(p) && !renewals.covers(p));
+  const proposals = waiting?.items || [];
+  const scheduled = agenda(rotations.value?.items || [], proposals).slice(0, agendaRows);
+  const unknown = ({ failure }) => failure && h('p', { class: 'soft' }, 'Unknown. ', failure);
+
+  return [
+    title(headline(s, accepted, renewals, others)),
+    signers(s).some(signs) && lead(signingSummary(s)),
+    notices(s),
+    h('div', { class: 'ask' }, answerCard(acceptedQuestion, accepted), answerCard(renewalsQuestion, renewals)),
+    others.length + proposals.length > 0 && section(['Other problems', others.length > 0 && soft(' · ', problemCounts(others))],
+      h('ul', { class: 'rows' }, groupedRows({ ...s, problems: others }), proposals.length > 0 && approvalsRow(proposals))),
+    h('div', { class: 'cols even' },
+      h('div', {},
+        section('Nodes', h('table', {}, h('tbody', {}, nodesByName(s).map(nodeRow)))),
         section('Backups', backupLines(s)),
-        section('Keys', h('p', {}, a('keys', many(s.keys.total, 'key')), soft(' in the cluster, ', number(s.keys.overdue), ' overdue, ', number(s.keys.without_active), ' without an active version')))))];
+        section('Keys', h('p', {}, a('keys', many(s.keys.total, 'key')), soft(' in the cluster, ', number(s.keys.overdue), ' overdue, ', number(s.keys.without_active), ' without an active version')))),
+      h('div', {},
+        (scheduled.length > 0 || rotations.failure) && section('Scheduled changes', unknown(rotations), scheduled.length > 0 && agendaList(scheduled)),
+        section('Routine expiries', unknown(expiries) || expiryList(expiries.value), h('p', { class: 'after' }, a('certificates', 'Calendar of certificates')))))];
 }

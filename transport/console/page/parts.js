@@ -41,6 +41,12 @@ const chips = (current, choices) => choices.map(([to, name]) => h('a', { href: '
 // filter is a field whose text becomes part of the address: see frame.js.
 const filter = (page, value, hint) => h('input', { type: 'search', 'data-filter': page, value, placeholder: hint, 'aria-label': hint, autocomplete: 'off', spellcheck: 'false' });
 
+// choice is like filter, but selects one of values for the named parameter of the address.
+function choice(page, name, chosen, any, values) {
+  const options = [...new Set(['', ...values, chosen])].map(value => h('option', { value, selected: value === chosen }, value || any));
+  return h('select', { name, 'data-filter': page, 'aria-label': capital(name) }, options);
+}
+
 const most = 200; // rows of a list; then it is to be filtered
 const rest = (n, more) => (n > most || more) && h('p', { class: 'soft', style: { marginTop: '12px' } }, 'Only the first ' + number(Math.min(n, most)) + ' are shown. Filter them to see others.');
 const truncated = (n, text) => n > most && h('p', { class: 'soft after' }, `Only ${most} of ${number(n)} are shown. For all: `, command(text));

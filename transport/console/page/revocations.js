@@ -3,20 +3,35 @@
 let unfinished = ''; // path of the request on the screen that still goes on
 
 const versionsOf = r => list(r.versions.map(v => 'v' + v));
-const contacts = consumers => [...new Set(consumers.map(c => [c.owner, c.contact].filter(Boolean).join(', ')))];
-const machinesOf = r => Object.entries(r.verifier_counts).map(([state, n]) => n + ' ' + state).join(', ');
+const contacts = consumers => [...new Set(consumers.map(c => [...new Set([c.owner, c.contact])].filter(Boolean).join(', ')))];
+const machinesOf = r => Object.entries(r.verifier_counts || {}).map(([state, n]) => n + ' ' + state).join(', ');
 const whatWasDone = r => (r.node ? ', the key pair of ' + r.node + ' alone,' : '') + (r.new_version ? ' replaced in an emergency' : ' revoked');
+
+function fenceRow(f) {
+  const signing = f.waits_for.length ? list(f.waits_for) + ' may still sign' : 'nearly everywhere';
+  return h('li', {}, mark('red'), b(f.key || f.subject || 'cluster'),
+    h('div', {}, f.cause.replace(/[._]/g, ' '), ': ', signing, small('over at the latest ', at(f.by))),
+    h('div', {}, f.request_id && command('chancery wait ' + f.request_id + ' --for fenced')));
+}
+
+function revocationRow(r) {
+  const holdouts = holdoutAnswer(r);
+  return [[a('revocations/' + address(r.key, r.index), b(r.key, ' ', versionsOf(r))), whatWasDone(r), small(r.reason, r.comment && [': ', r.comment])], r.by, at(r.at),
+    r.fenced_at ? ['everywhere after ', span(Date.parse(r.fenced_at) - Date.parse(r.at))] : [mark('red'), 'not yet everywhere'],
+    [mark(holdouts.kind), holdouts.text, small(machinesOf(r) ? 'machines: ' + machinesOf(r) : 'no consumer is registered')]];
+}
 
 async function revocationsPage(id) {
   const [key, index] = id.split('/');
   if (index) return revocationPage(key, +index);
-  const all = await need('reports/revocations?limit=200'), open = (status?.open_fences || []).filter(f => !all.items.some(r => r.index === f.index));
-  return [title(all.items.length ? many(all.items.length, 'revocation') : 'No key revocations found'), lead('Revoked keys, when they stopped signing, and who still trusts them.'), notices(all),
-    open.length > 0 && h('ul', { class: 'rows' }, open.map(f => h('li', {}, mark('red'), b(f.key || f.subject || 'cluster'), h('div', {}, f.cause.replace(/[._]/g, ' '), ': ', f.waits_for.length ? list(f.waits_for) + ' may still sign' : 'nearly everywhere', small('over at the latest ', at(f.by))),
-      h('div', {}, f.request_id && command('chancery wait ' + f.request_id + ' --for fenced'))))),
-    h('div', { class: 'after' }, table(['=Key and reason', 'By', 'When', 'Stopped signing', 'Still trusted by'], all.items.map(r => [[a('revocations/' + address(r.key, r.index), b(r.key, ' ', versionsOf(r))), whatWasDone(r), small(r.reason, r.comment && [': ', r.comment])], r.by, at(r.at),
-      r.fenced_at ? ['everywhere after ', span(Date.parse(r.fenced_at) - Date.parse(r.at))] : [mark('red'), 'not yet everywhere'],
-      r.consumers_still_trusting.length ? [mark('red'), list(r.consumers_still_trusting.map(c => c.name))] : r.verifiers?.length ? [mark(r.verifier_counts.excused ? 'amber' : 'ok'), 'nobody who is registered', small(machinesOf(r))] : [mark('amber'), 'unknown: none is registered']]), 'Suspended and deactivated keys are in the log.')), rest(0, all.next)];
+  const [all, consumers] = await Promise.all([need('reports/revocations?limit=200'), attempt(readAll, everyConsumer)]);
+  const open = (status?.open_fences || []).filter(f => !all.items.some(r => r.index === f.index));
+  const headings = ['=Key and reason', 'By', 'When', '=Stopped signing', '=Still trusted by'];
+  return [title('Revocations'),
+    h('div', { class: 'ask' }, answerCard(acceptedQuestion, acceptedAnswer(consumers))),
+    open.length > 0 && h('ul', { class: 'rows' }, open.map(fenceRow)),
+    section('Revoked keys', notices(all), table(headings, all.items.map(revocationRow), 'None found. Suspended and deactivated keys are in the log.'), rest(0, all.next)),
+    section('Revoked certificates', h('p', {}, 'Select one of the ', a('certificates?f=revoked', 'revoked certificates'), ' to see who still accepts it.'))];
 }
 
 // endings says how the right ended on each node: as the request knows it for a day, and
@@ -31,19 +46,28 @@ async function endings(r, operation) {
 function stepsOf(r, operation) {
   const step = (name, when, by, text) => ({ t: Date.parse(when || by) || Infinity, row: h('li', { class: when ? 'ok' : null }, mark(when ? 'ok' : 'idle'), b(name),
     h('span', {}, when ? (Date.parse(when) > Date.parse(r.at) ? 'after ' + span(Date.parse(when) - Date.parse(r.at)) : 'at ' + clock(when) + ' UTC') : by ? 'by ' + clock(by) + ' UTC at the latest' : 'not yet'), h('span', {}, text)) });
-  const caches = operation?.published?.caches_expire_by?.jwks, trusting = r.consumers_still_trusting.length, dropped = !trusting && r.verifiers.length;
+  const caches = operation?.published?.caches_expire_by?.jwks;
   const steps = [step('Committed', r.at, null, 'a majority has it'), step('Fenced', r.fenced_at, operation?.fenced?.by, 'no node signs with it'), step('Settled', r.settled_at, operation?.settled?.by, 'no late signature is accepted'),
     operation?.published?.pending ? step('Published', null, null, 'the parent’s CRL does not list it') : step('Published', operation?.published?.at || r.fenced_at, null, caches ? 'caches drop the old keys by ' + clock(caches) + ' UTC' : 'verifiers can see it')];
   return h('ol', { class: 'steps' }, steps.sort((x, y) => x.t === y.t ? 0 : x.t - y.t).map(s => s.row),
-    h('li', { class: dropped ? 'ok' : null }, mark(dropped ? 'ok' : 'idle'), b('Dropped'), h('span', {}, trusting ? 'not yet' : dropped ? 'by all who are registered' : 'unknown'), h('span', {}, trusting ? 'waits for ' + many(trusting, 'verifier') : machinesOf(r))));
+    confirmedStep(r));
 }
 
-function eachMachine(r) {
+function confirmedStep(r) {
+  const step = (kind, when, text) => h('li', { class: kind === 'ok' && 'ok' }, mark(kind), b('Confirmed'), h('span', {}, when), h('span', {}, text));
+  const holdouts = r.consumers_still_trusting.length;
+  if (holdouts > 0) return step('idle', 'not yet', 'waits for ' + many(holdouts, 'consumer'));
+  if (r.verifiers.length === 0) return step('idle', 'unknown', 'no consumer is registered');
+  return step('ok', 'no required consumer is left', machinesOf(r));
+}
+
+// eachMachine lists the least safe machines. The command details lists all of them.
+function eachMachine(r, details) {
   const shown = r.verifiers.slice(0, 100), color = { trusts: 'red', silent: 'red', excused: 'amber', loaded: 'idle', tested: 'ok' };
   const rows = [...shown.map(m => [[b(m.consumer), ' ', m.instance], [mark(color[m.state]), m.state], m.detail, at(m.at)]),
     ...r.unregistered.slice(0, 100).map(u => [[b(u.address), small(u.agent)], [mark('amber'), 'unknown'], 'not registered', at(u.last_at)])];
-  return rows.length > 0 && section('Machines', table(['Verifier', '=State', 'Why', 'Last report'], rows),
-    rows.length < r.verifiers.length + r.unregistered.length && h('p', { class: 'soft after' }, 'For the other machines: ', command(`chancery report revocations --key ${quoted(r.key)} --verifiers`)));
+  return rows.length > 0 && section('Machines', table(['Consumer and machine', '=State', '=Why', 'Last report'], rows),
+    rows.length < r.verifiers.length + r.unregistered.length && h('p', { class: 'soft after' }, 'For the other machines: ', command(details)));
 }
 
 function eachNode(nodes, replaced) {
@@ -66,10 +90,9 @@ async function revocationPage(key, index) {
     h('div', { class: 'ask' },
       h('div', { class: stopped ? 'yes' : 'no' }, h('h2', {}, 'Has it stopped signing everywhere?'), h('p', { id: 'stopped' }, stopped ? 'Yes, since ' + clock(stopped) + ' UTC' : ['Not yet', open.length > 0 && [': ', list(open.map(n => n.node)), ' may'], until && ', until ' + clock(until) + ' UTC']),
         h('p', {}, stopped ? 'No node signs with it any more, not even one that is cut off.' : 'The lease of a node that nobody hears runs out by itself. There is nothing to do but wait.')),
-      h('div', { class: trust.length || !r.verifiers?.length ? 'no' : 'yes' }, h('h2', {}, 'Who still trusts it?'), h('p', {}, trust.length > 2 ? many(trust.length, 'verifier') : trust.length ? list(trust.map(c => c.name)) : r.verifiers?.length ? 'Nobody who is registered' : 'Unknown: no verifier is registered'),
-        h('p', {}, trust.length ? 'Ask ' + list(contacts(trust)) + '.' : 'Whoever verifies without being registered is not counted.'))),
+      answerCard('Who still trusts it?', holdoutAnswer(r))),
     notices(all), stepsOf(r, operation), eachNode(nodes, r.new_version),
-    eachMachine(r),
+    eachMachine(r, `chancery report revocations --key ${word} --verifiers`),
     section('Commands', commands([path && (!r.settled_at || trust.length > 0) && ['Wait for the rest', r.settled_at ? `chancery wait ${r.request_id} --for confirmed` : `chancery wait ${r.request_id} --for settled`],
       ['List signatures (cluster-wide admin or auditor)', 'chancery report signatures ' + word + (leaked ? ' --since ' + leaked : '')],
       !stopped && ['No majority? On each machine, as root', `chancery seal --local --key ${word} --reason ${quoted(r.comment || r.reason)}`, true]]))];

@@ -12,15 +12,22 @@ const bySeverity = (x, y) => severities.indexOf(x.kind) - severities.indexOf(y.k
 const leastSafe = states => [...states].sort(bySeverity)[0];
 const stateLine = state => [mark(state.kind), state.label];
 
-const verifierStates = {
+// trustStates presents the API's states of a consumer or machine, the least safe first.
+const trustStates = {
   trusts: { kind: 'red', label: 'trusts revoked' },
-  outdated: { kind: 'amber', label: 'out of date' },
+  outdated: { kind: 'amber', label: 'outdated' },
   unknown: { kind: 'amber', label: 'unknown' },
   loaded: { kind: 'idle', label: 'loaded, not tested' },
   tested: { kind: 'ok', label: 'tested' },
 };
-const verifierState = verifier => verifierStates[verifier?.state] || verifierStates.unknown;
-const verifierCell = verifier => [stateLine(verifierState(verifier)), verifier?.detail && small(verifier.detail)];
+const trustOrder = Object.values(trustStates);
+const trustState = name => trustStates[name] || trustStates.unknown;
+const isSafe = name => name === 'loaded' || name === 'tested';
+const verifierState = verifier => trustState(verifier.state);
+
+// trustOf and trustCell take a consumer, one of its keys, or a machine.
+const trustOf = x => x.retired_at ? { kind: 'idle', label: 'retired' } : trustState(x.trust);
+const trustCell = x => [stateLine(trustOf(x)), x.trust_detail && small(timed(x.trust_detail))];
 
 const isCA = node => node.purpose === 'certificate' || node.purpose === 'ssh';
 
