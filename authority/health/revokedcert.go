@@ -45,7 +45,7 @@ func (a *Acceptance) LeakedCertificates() (out []CertificateHoldout) {
 	}
 	a.cluster.View.EachKey("", func(k *lifecycle.Key) bool {
 		if signsCertificates(k) {
-			out = append(out, a.holdouts(a.overdueLeaks(k.ID))...)
+			out = append(out, a.holdouts(append(a.overdueLeaks(k.ID), a.leaksOfRevokedKeys(k.ID)...))...)
 		}
 		return true
 	})
@@ -127,6 +127,40 @@ func (a *Acceptance) overdueLeaks(ca lifecycle.KeyID) (out []state.Revoked) {
 		}
 	}
 	return out
+}
+
+// leaksOfRevokedKeys returns the key pairs of a CA that were revoked for another reason, and whose
+// certificate was later reported as compromised. Neither revokedLinks nor Leaked has them.
+func (a *Acceptance) leaksOfRevokedKeys(key lifecycle.KeyID) (out []state.Revoked) {
+	view := a.cluster.View
+	if view.Issuer(key) == nil {
+		return nil
+	}
+	for _, r := range view.KeyRevocations(key) {
+		if r.Record.Reason.IsCompromise() {
+			continue
+		}
+		leak := r.Revoked
+		leak.KIDs = slices.DeleteFunc(slices.Clone(r.KIDs), func(kid string) bool { return !a.hasOverdueCompromise(view.CACertByKID(kid)) })
+		if len(leak.KIDs) > 0 {
+			out = append(out, leak)
+		}
+	}
+	return out
+}
+
+// hasOverdueCompromise reports whether a certificate of ca, which may be nil, was revoked as compromised
+// more than leakGrace ago.
+func (a *Acceptance) hasOverdueCompromise(ca *lifecycle.CACert) bool {
+	if ca == nil {
+		return false
+	}
+	links, err := a.cluster.View.CALinks(ca)
+	a.unreadable = cmp.Or(a.unreadable, err)
+	return slices.ContainsFunc(links, func(l state.CALink) bool {
+		r := l.Compromise()
+		return r != nil && r.ListedIndex() < a.overdueBefore()
+	})
 }
 
 // changedLists returns the last change to each revocation list of a CA, including those of the key pairs
