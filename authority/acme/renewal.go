@@ -43,7 +43,7 @@ func (d *Service) Renewal(issuer, id string) (w Window, err error) {
 		w.From, w.To, w.Again = min(w.From, early.From), early.To, askAgainSoon
 	}
 	end := validity.End(c)
-	dueSoon := d.now().Add(lifecycle.Day) >= min(w.From, end)
+	dueSoon := d.now().Add(lifecycle.Milliseconds(w.Again.Milliseconds())) >= min(w.From, end)
 	if dueSoon && validity.RenewalObstacle(c) != "" {
 		w.From = max(w.From, end.Add(-lifecycle.Hour))
 		w.To = max(w.To, end)

@@ -102,6 +102,9 @@ func (v *Validity) unreplaced(cert *lifecycle.Certificate, inSeries bool) Certif
 		if d.Cause == CRLOverdue {
 			at = lifecycle.RenewAfter(d.Since, d.At)
 		}
+		if d.Cause == CAExpired { // the date may be years ahead
+			at = report.LateAfter(min(issuedAt(cert), d.At), d.At)
+		}
 		if r.LateAt == 0 || at < r.LateAt {
 			r.LateAt = at
 		}

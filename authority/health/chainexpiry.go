@@ -69,9 +69,10 @@ func (c Cluster) hasSameDate(reported []report.CAExpiry, e report.CAExpiry) bool
 	})
 }
 
-// issuerDependingOn returns an issuer that stops issuing when e expires, preferably its own, or "".
+// issuerDependingOn returns an issuer that soon stops issuing because of e, preferably its own, or "".
 func (c Cluster) issuerDependingOn(e report.CAExpiry) lifecycle.KeyID {
-	if !isCurrentCertificate(e) {
+	soon := c.Now.Add(expiryNotice) >= e.Due // what waits for a ceremony is late months earlier
+	if !soon || !isCurrentCertificate(e) {
 		return ""
 	}
 	if c.issues(e.CA) {

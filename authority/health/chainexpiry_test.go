@@ -193,3 +193,16 @@ func TestReSignedRootLiftsTheDeadline(t *testing.T) {
 		t.Errorf("deadline %v, obstacle %q", d, why)
 	}
 }
+
+func TestCertificateIsLateOnlyNearTheEndOfItsChain(t *testing.T) {
+	o := newOutsideChain(newWorld(t))
+	o.certify("a", 100, 1825)
+	cert := o.issue(300 * lifecycle.Day)
+	cert.Profile = "server"
+	for _, want := range []bool{false, true} { // after 40 and 80 days
+		o.pass(40 * day)
+		if r, err := o.validity().RenewalOf(cert); err != nil || r.Late != want {
+			t.Errorf("at %s: %+v, %v; want late: %t", o.Clock().At(), r, err, want)
+		}
+	}
+}

@@ -92,7 +92,7 @@ func CAExpiries(v *state.View, now lifecycle.Instant) (all []CAExpiry, err error
 }
 
 // publishedCAs returns the CA keys that verifiers trust, and the expired ones that are still meant to
-// sign. It adds the withdrawn intermediates in the chains of those that may sign, which still verify.
+// sign. It adds the CAs in the chains of those that may sign, because a withdrawn intermediate still verifies.
 func publishedCAs(v *state.View, now lifecycle.Instant) []*lifecycle.CACert {
 	all, needed := v.CACerts(""), map[string]bool{}
 	for _, ca := range all {
@@ -105,7 +105,8 @@ func publishedCAs(v *state.View, now lifecycle.Instant) []*lifecycle.CACert {
 		}
 		needed[ca.KID] = true
 		for _, above := range v.CAChain(ca) {
-			if !above.IsRoot() && now <= above.NotAfter && v.CADistrustedAt(above) == 0 {
+			withdrawnRoot := above.IsRoot() && !v.CATrusted(above, above.NotBefore)
+			if !withdrawnRoot && v.CADistrustedAt(above) == 0 {
 				needed[above.KID] = true
 			}
 		}

@@ -54,6 +54,14 @@ func values(t *testing.T, c prometheus.Collector) map[string]float64 {
 	return out
 }
 
+func TestCAExpiryMetricCoversTheChain(t *testing.T) {
+	p, c := newTestPKICollector(t)
+	p.External("partner", time.Hour)
+	if left := values(t, c)["chancery_pki_ca_certificate_expires_seconds partner n1"]; left < 3599 || left > 3600 {
+		t.Errorf("the root expires in an hour, but the metric is %v", left)
+	}
+}
+
 func TestPKIMetrics(t *testing.T) {
 	p, c := newTestPKICollector(t)
 	for i := range 3 {

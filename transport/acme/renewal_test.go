@@ -2,6 +2,7 @@ package acme
 
 import (
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -33,5 +34,21 @@ func TestRenewalWindowFollowsTheChain(t *testing.T) {
 				t.Errorf("window = %+v, %v; want it to end by %s", w, err, now.Add(c.within))
 			}
 		})
+	}
+}
+
+func TestRenewalWindowWaitsForALongerChain(t *testing.T) {
+	validity := lifecycle.DefaultIssuerTerms(lifecycle.IssuingIssuer, "corp").CAValidity
+	age := time.Duration(validity-10*lifecycle.Day) * time.Millisecond
+	f := newFixtureAt(t, command.MaxFormat, time.Now().Add(-age))
+	f.ledger.Pass(t, age) // nothing renews the CA in this test
+	end := f.ledger.View().CACerts("corp")[0].NotAfter
+	leaf, _ := f.account("web-01").obtain(newKey(t), nil, "db.corp.test")
+	for range 10*4 - 1 {
+		f.ledger.Pass(t, 6*time.Hour)
+		now := f.ledger.Clock().At()
+		if w, err := f.acme.Renewal("corp", certID(leaf)); err != nil || w.From <= now || w.To > end {
+			t.Fatalf("at %s, the window is %+v, %v; but no certificate can outlast %s", now, w, err, end)
+		}
 	}
 }

@@ -80,6 +80,19 @@ func (p *PKI) Sibling(name lifecycle.KeyID) {
 	p.use(name)
 }
 
+// External adds an issuer with a key pair on the first node, below an outside root that is valid for rootTTL.
+func (p *PKI) External(name lifecycle.KeyID, rootTTL time.Duration) {
+	p.t.Helper()
+	root := Root(p.t, "outside root")
+	template := *root.Cert
+	template.NotAfter = p.Ledger.Clock().Now().Add(rootTTL)
+	root.Cert = create(p.t, &template, &template, root.Key, root.Key)
+	p.issuer(name, lifecycle.ExternalIssuer, "", p.Nodes[:1])
+	ca := certified(p.t, root, string(name)+" CA", p.key(name, p.Nodes[0]))
+	p.Ledger.Must(p.t, &command.BindCACert{Issuer: name, Version: 1, Node: p.Nodes[0], DER: ca.Cert.Raw, Above: [][]byte{root.Cert.Raw}, Subject: ca.Cert.Subject.CommonName})
+	p.use(name)
+}
+
 func (p *PKI) issuer(name lifecycle.KeyID, kind lifecycle.IssuerKind, parent lifecycle.KeyID, nodes []lifecycle.NodeID) {
 	p.t.Helper()
 	c := &command.CreateIssuer{Of: kind, Parent: parent, Terms: lifecycle.DefaultIssuerTerms(kind, string(name)+" CA"),
