@@ -18,9 +18,6 @@ import (
 // checkConsumers compares report revocations --verifiers with the delivered chains. Each issuer has one
 // consumer.
 func (w *world) checkConsumers() {
-	for _, is := range w.issuers {
-		w.confirm(is)
-	}
 	for _, c := range w.caCerts {
 		if c.revoked == "" || c.signer.issuer == nil || !w.published.current(c.Certificate) {
 			continue
@@ -57,6 +54,10 @@ func (w *world) checkLeafReport(l *leaf) {
 	if slices.ContainsFunc(direct, func(c *certificate) bool { return (c.revoked != "" && c.signer.issuer != nil) || c.signer.revokedAsKey }) {
 		w.checkListed(l, l.signer, report, func(link *certificate) bool { return link == l.certificate })
 	}
+	if l.revoked != "" {
+		serial := hex.EncodeToString(l.SerialNumber.Bytes())
+		w.checkLoaded(filter(report, func(r wire.KeyRevocation) bool { return r.Serial == serial }), l.certificate)
+	}
 }
 
 // confirm sometimes has the machine of a consumer load its issuer's current or previous files, and
@@ -90,6 +91,7 @@ func (w *world) confirm(is *issuer) {
 	must(w.leader().consumers.Confirm(w.t.Context(), consumer.Statement{Caller: authority.Caller{Principal: consumerOf(is)},
 		Consumer: consumerOf(is), Instance: "machine", Key: lifecycle.KeyID(is.Name), CRLs: store}))
 	is.machine = files
+	is.reportedIn = w.step.id
 }
 
 func (k *caKey) revokedBy(r wire.KeyRevocation) bool {
@@ -147,6 +149,10 @@ func (w *world) firstAccepted(files validator, certs []*certificate, pool []*x50
 		}
 	}
 	return nil
+}
+
+func (w *world) trustMap() []wire.TrustNode {
+	return must(call[wire.List[wire.TrustNode]](w.leader(), wire.PathTrustMap, nil)).Items
 }
 
 func (w *world) revocations(parameter, value string) []wire.KeyRevocation {

@@ -42,7 +42,8 @@ var otherKinds = map[string]string{
 
 // variants are the cases of operations that the fixed seeds must reach.
 var variants = strings.Fields(`singleton distributed shared escrow imported adopted same-subject mutual
-	import-root import-own-subordinate import-parent-later revoke-other-cert loaded`)
+	import-root import-own-subordinate import-parent-later revoke-other-cert loaded
+	outside-root-expires outside-root-expires-without-kit chain-ends-first late-leaf accepts-revoked accepts-leaked`)
 
 func checkCoverage(t *testing.T, done map[string]int) {
 	want := slices.Concat(modelledKinds, variants)

@@ -137,7 +137,12 @@ func (w *world) createAs(principal string, in wire.CreateIssuer, detail string) 
 	is := &issuer{Issuer: wire.Issuer{Name: in.Name}}
 	w.issuers = append(w.issuers, is)
 	must(call[struct{}](w.leader(), wire.PathConsumers, wire.RegisterConsumer{Name: consumerOf(is), Owner: in.Owner, Contact: in.Owner,
-		Class: lifecycle.Advisory, Keys: []string{in.Name}}))
+		Class: w.consumerClass(), Keys: []string{in.Name}}))
+	if w.consumerClass() == lifecycle.Required { // otherwise a machine with old files would end the verify window
+		policy := w.log.View().Key(lifecycle.KeyID(in.Name)).Policy
+		policy.ConfirmWithdraw = false
+		w.log.Must(w.t, &command.SetPolicy{Key: lifecycle.KeyID(in.Name), Policy: policy})
+	}
 	w.catchUp()
 	return true
 }

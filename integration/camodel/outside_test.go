@@ -27,7 +27,11 @@ type outsideCA struct {
 	private *ecdsa.PrivateKey
 	serial  int64                // of its last certificate; other outside CAs use the same numbers
 	crl     *x509.RevocationList // the last one that the cluster accepted
+	ownCRL  *x509.RevocationList // an empty one that verifiers get from its owner; nil if the cluster serves all
 }
+
+// publishesCRL reports whether the cluster has never seen a CRL of the CA, as after "Use an external root".
+func (ca *outsideCA) publishesCRL() bool { return ca.ownCRL != nil && ca.crl == nil }
 
 var constraints = lifecycle.NameConstraints{PermittedDNS: []string{"example.test"}}
 
@@ -68,7 +72,8 @@ func (w *world) outsideCAs(pathLen int) []*caKey {
 func (w *world) signOutside(by *caKey, template *x509.Certificate, key any, validity time.Duration) *x509.Certificate {
 	by.outside.serial++
 	template.SerialNumber = big.NewInt(by.outside.serial)
-	template.NotBefore, template.NotAfter = w.clock.Now(), w.clock.Now().Add(validity)
+	template.NotBefore = cmp.Or(template.NotBefore, w.clock.Now())
+	template.NotAfter = w.clock.Now().Add(validity)
 	template.IsCA, template.BasicConstraintsValid, template.MaxPathLenZero = true, true, template.MaxPathLen == 0
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign | x509.KeyUsageDigitalSignature
 	parent := template
@@ -87,8 +92,18 @@ func (w *world) addOutsideCA(k *caKey, cert *x509.Certificate) {
 
 func (w *world) createOfflineRoot() bool {
 	k := w.newOutsideKey("offline")
-	w.did(nil, "create the offline root %s", k)
-	w.addOutsideCA(k, w.signOutside(k, &x509.Certificate{Subject: pkix.Name{CommonName: k.name}, MaxPathLen: 3}, k.outside.private.Public(), 900*day))
+	template, days := &x509.Certificate{Subject: pkix.Name{CommonName: k.name}, MaxPathLen: 3}, 900
+	if w.oneIn(3, "old root") { // it is about to expire, now or after a wait
+		template.NotBefore = w.clock.Now().Add(-3650 * day)
+		days = pick(w, "days", 10, 60, 235)
+	}
+	w.did(nil, "create the offline root %s, valid for %d more days", k, days)
+	w.addOutsideCA(k, w.signOutside(k, template, k.outside.private.Public(), time.Duration(days)*day))
+	if days < 900 && w.oneIn(2, "own CRL") {
+		w.note("    %s publishes its CRL itself", k)
+		list := &x509.RevocationList{Number: big.NewInt(0), ThisUpdate: w.clock.Now(), NextUpdate: k.current.NotAfter}
+		k.outside.ownCRL = w.lists.fromDER(must(x509.CreateRevocationList(rand.Reader, list, k.current.Certificate, k.outside.private)))
+	}
 	return true
 }
 
@@ -216,7 +231,7 @@ func (w *world) importCA() bool {
 
 func (w *world) importCRLsAbove(k *caKey) {
 	for _, c := range k.currentChain() {
-		if c.key.issuer == nil {
+		if c.key.issuer == nil && !c.key.outside.publishesCRL() {
 			w.importCRL(c.key)
 		}
 	}

@@ -1,6 +1,7 @@
 package camodel
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
@@ -30,6 +31,9 @@ func (w *world) checkRules() {
 	failing := w.settle()
 	w.showIssuers()
 	w.fetch()
+	for _, is := range w.issuers {
+		w.confirm(is)
+	}
 	status := must(call[wire.Status](w.leader(), wire.PathStatus, nil))
 	w.problems = slices.Concat(status.Problems, status.Notices)
 	if failing != nil {
@@ -41,15 +45,22 @@ func (w *world) checkRules() {
 	for _, is := range w.issuers {
 		w.checkIssuance(is)
 	}
+	late := w.renewals("&" + wire.QueryState + "=late")
 	for _, l := range w.watchedLeaves() {
 		got := w.published.verify(l.delivered.parsed())
 		w.checkBystander(l, got)
 		w.checkIssuerFiles(l, got)
 		w.checkStatus(l, got)
+		w.checkLeafDates(l, late)
 		if w.isDue(l, fmt.Sprint(got, l.revoked, l.signer.ended, l.signer.compromised, l.delivered.condemned())) {
 			w.checkOCSP(l, got)
 			w.checkLeafReport(l)
 		}
+	}
+	trustMap := w.trustMap()
+	w.checkExpiries(status, trustMap, late)
+	for _, is := range w.issuers {
+		w.checkAccepting(is, trustMap)
 	}
 	w.checkConsumers()
 }
@@ -119,8 +130,10 @@ func (w *world) untouched(ch chain) bool {
 		if c.revoked != "" || c.signer.disturbed || !w.published.current(c.Certificate) {
 			return false
 		}
-		if c.signer.issuer == nil && (c.signer.outside.crl == nil || w.clock.Now().After(c.signer.outside.crl.NextUpdate)) {
-			return false
+		if c.signer.issuer == nil {
+			if list := cmp.Or(c.signer.outside.crl, c.signer.outside.ownCRL); list == nil || w.clock.Now().After(list.NextUpdate) {
+				return false
+			}
 		}
 	}
 	return w.published.current(ch[len(ch)-1].signer.current.Certificate)
@@ -179,6 +192,9 @@ func (w *world) pathOf(l *leaf) chain {
 // checkStatus requires that a certificate is good exactly if its delivered chain verifies.
 func (w *world) checkStatus(l *leaf, got verdict) {
 	s := w.statusOf(l)
+	if end, ok := w.endOf(l); ok && s.Status == wire.Good {
+		w.checkDeadline("cert status", l, end, s.Deadline)
+	}
 	text, passed := s.Status, s.Deadline != nil && s.Deadline.Passed
 	if passed {
 		text += ", but " + s.Deadline.Detail

@@ -54,6 +54,7 @@ type issuer struct {
 	machine  validator // what the machine of its consumer has last reported
 
 	confirmedCerts int // the number of CA certificates at that report
+	reportedIn     int // the step of that report
 }
 
 func (is *issuer) String() string { return is.Name }
@@ -247,7 +248,11 @@ func (w *world) fetch() {
 	empty := validator{signatures: w.signatures, responses: w.responses, now: w.clock.Now()}
 	w.published = empty
 	w.published.roots = w.certs.fromPEM(string(w.download(wire.PathRoots)))
+	var fromOwners []*x509.RevocationList
 	for _, k := range w.keys {
+		if k.issuer == nil && k.outside.publishesCRL() {
+			fromOwners = append(fromOwners, k.outside.ownCRL)
+		}
 		var der []byte
 		if k.issuer != nil {
 			der = w.download(fmt.Sprintf("/crl/%s/%s.crl", k.issuer, k.kid))
@@ -261,11 +266,12 @@ func (w *world) fetch() {
 			w.published.crls = append(w.published.crls, w.lists.fromDER(der))
 		}
 	}
+	w.published.crls = append(w.published.crls, fromOwners...)
 	for _, is := range w.issuers {
 		is.previous = is.own
 		is.own = empty
 		is.own.roots = w.certs.fromPEM(is.RootsPEM)
-		is.own.crls = w.lists.fromPEM(string(w.download("/crl/" + is.Name + ".pem")))
+		is.own.crls = append(w.lists.fromPEM(string(w.download("/crl/"+is.Name+".pem"))), fromOwners...)
 	}
 }
 
@@ -289,6 +295,7 @@ func (w *world) addLeaf(issued wire.IssuedCertificate) *leaf {
 		return other.signer == l.signer && other.unrecorded == l.unrecorded && slices.Equal(other.delivered[1:], l.delivered[1:])
 	})
 	w.leaves = append(w.leaves, l)
+	w.checkIssuedDates(l, issued)
 	return l
 }
 
