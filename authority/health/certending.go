@@ -45,7 +45,8 @@ func (n certificateNames) String() string {
 // Endings selects from Renewals for Status.Endings. It also returns how many rows it has read.
 func (c Cluster) Endings(ctx context.Context) (found Endings, rows int, err error) {
 	until := c.Now.Add(endingWithin)
-	late, err := c.Renewals(ctx, RenewalQuery{Until: until, OnlyLate: true, Certificates: true})
+	// The issuer's problems report a failing CA, so status need not read all of its certificates.
+	late, err := c.Renewals(ctx, RenewalQuery{Until: until, OnlyLate: true, Certificates: true, maxPerFailingCA: maxEndingCompared})
 	if err != nil {
 		return found, late.Rows, err
 	}
@@ -105,7 +106,7 @@ func (p *problems) certificateNotices() {
 	}
 	if n := found.others; n.count > 0 {
 		p.add(warning, codeCertificatesLate, "", "renew or revoke them: chancery cert list --status late",
-			"certificates that their holders have not renewed expire within three days (%d): %s", n.count, n)
+			"certificates that their holders have not renewed stop verifying within three days (%d): %s", n.count, n)
 	}
 	if n := found.expired; n.count > 0 {
 		p.add(warning, codeCertificatesExpired, "", "chancery report renewals; to dismiss one before 7 days have passed, "+dismissExpired,

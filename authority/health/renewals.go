@@ -29,6 +29,10 @@ type RenewalQuery struct {
 	Certificates bool                       // stored and imported certificates
 	Tokens       []*lifecycle.Token         // those that the caller may see
 	Keys         func(lifecycle.KeyID) bool // selects the keys for confirmations and their own certificates; nil = none
+
+	// maxPerFailingCA bounds the certificates of a failing CA that are read although they expire after
+	// Until. 0 = no bound.
+	maxPerFailingCA int
 }
 
 // A Renewal is something that expires unless it is renewed.
@@ -162,11 +166,16 @@ func (s *renewalSearch) addStored(ctx context.Context) error {
 		if !s.failsInTime(ca) {
 			continue
 		}
+		read := 0
 		for cert, err := range s.View.AllCertificates(state.CertQuery{KID: ca.KID, From: s.Now, ToRenew: true, Limit: state.MaxCertPage}) {
 			if err != nil {
 				return err
 			}
 			s.list.Rows++
+			read++
+			if limit := s.query.maxPerFailingCA; limit != 0 && read > limit {
+				break
+			}
 			if d := s.validity.Deadline(cert); d == nil || d.At > s.query.Until {
 				continue
 			}

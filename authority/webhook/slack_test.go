@@ -171,6 +171,7 @@ func TestCertificatesGiveOneReminder(t *testing.T) {
 	for i := range n {
 		p.Issue(0, fmt.Sprintf("web-%d.test", i))
 	}
+	p.Revoke(lifecycle.Serial(p.Corp[0].Cert.SerialNumber.Bytes()), lifecycle.Superseded) // which makes them late
 	s := newSlack(t)
 	hook := s.hook("chat", "cert.expiring", "cluster")
 	hook.Notice = 366 * lifecycle.Day
@@ -179,7 +180,7 @@ func TestCertificatesGiveOneReminder(t *testing.T) {
 	if got := f.await(s, "Certificates to renew"); !strings.Contains(got, fmt.Sprintf("renew: %d\n", n)) || !strings.Contains(got, "for web-") {
 		t.Errorf("got %s", got)
 	}
-	p.Issue(0, "another.test")
+	f.importCertificates(f.adoptCA().Issue(t, "another.test", f.late).Cert.Raw)
 	f.fullPass(s)
 	if got := s.with("certificate"); len(got) != 1 {
 		t.Errorf("got %d messages, want 1", len(got))

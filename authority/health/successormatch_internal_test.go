@@ -1,0 +1,66 @@
+package health
+
+import (
+	"encoding/binary"
+	"testing"
+
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// sharedName returns certificates for one name and token that last 100 minutes, issued at these minutes.
+func sharedName(t *testing.T, minutes ...int) (*Validity, []*lifecycle.Certificate) {
+	l := ledgertest.New(t)
+	ledgertest.Genesis(t, l)
+	var certs []*lifecycle.Certificate
+	for i, minute := range minutes {
+		var unique [13]byte
+		binary.BigEndian.PutUint32(unique[9:], uint32(i))
+		at := l.Clock().At().Add(lifecycle.Milliseconds(minute) * lifecycle.Minute)
+		certs = append(certs, &lifecycle.Certificate{Serial: lifecycle.NewSerial(at, unique), State: lifecycle.CertIssued, DNS: []string{"web.test"}, SPKIHash: unique[:],
+			Requester: "web", IssuedAt: at, NotBefore: at, NotAfter: at.Add(100 * lifecycle.Minute)})
+	}
+	return NewValidity(l.View(), certs[len(certs)-1].IssuedAt), certs
+}
+
+func TestLargeFleetWithOneNameIsPaired(t *testing.T) {
+	const replicas = maxPerName / 2
+	minutes := make([]int, 2*replicas-1) // one replica does not renew
+	for i := replicas; i < len(minutes); i++ {
+		minutes[i] = 67
+	}
+	v, certs := sharedName(t, minutes...)
+	found, unreplaced := matchSuccessors(v, certs, 0), 0
+	for _, cert := range certs[:replicas] {
+		if found[cert.Serial].successor == nil {
+			unreplaced++
+		}
+	}
+	if unreplaced != 1 {
+		t.Errorf("%d certificates have no successor, want 1", unreplaced)
+	}
+}
+
+func TestUnreadArchiveAllowsOnlyRenewalsOnTime(t *testing.T) {
+	for minute, replaces := range map[int]bool{30: false, 67: true} {
+		v, certs := sharedName(t, 0, minute)
+		got := matchSuccessors(v, certs, certs[1].IssuedAt)[certs[0].Serial]
+		if (got.successor != nil) != replaces || got.doubt != doubtArchive {
+			t.Errorf("successor after %d minutes: %+v", minute, got)
+		}
+	}
+}
+
+func TestTooManyCertificatesCountAsNotReplaced(t *testing.T) {
+	v, certs := sharedName(t, make([]int, maxPerName+1)...)
+	all, err := v.successions()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, cert := range certs {
+		all.serials["web.test"] = append(all.serials["web.test"], cert.Serial)
+	}
+	if got, err := v.RenewalOf(certs[1]); err != nil || !got.Needed || got.Warning() != string(doubtTooMany) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
