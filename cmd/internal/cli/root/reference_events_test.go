@@ -13,7 +13,7 @@ import (
 var eventTexts = map[string]string{
 	"archive.deleted":             "An archive file was backed up and then deleted, because its certificates expired more than `certificate_retention` ago.",
 	"archive.sealed":              "Old certificates or events were moved from the cluster's database to an archive file. The event contains the file's hash.",
-	"cert.expiring":               "A certificate expires within seven days and has not been renewed. The event occurs once, and has the issuer and the serial number, but no host name or owner. It skips SSH certificates, and lifetimes of up to 14 days. [Reminders](../guides/notifications.md#reminders) cover those too, with names, owners and your own notice period.",
+	"cert.expiring":               "A certificate expires within seven days and has not been [replaced](../guides/reports.md#what-counts-as-renewed). The event occurs once, and has the issuer and the serial number, but no host name or owner. It skips SSH certificates, and lifetimes of up to 14 days. [Reminders](../guides/notifications.md#reminders) cover those too, with names, owners and your own notice period.",
 	"cert.import_authorized":      "An admin started `cert import`, and received any required approvals.",
 	"cert.imported":               "A batch of certificates was imported from a migrated CA.",
 	"cert.issued":                 "A certificate was issued.",
