@@ -132,7 +132,9 @@ func (r *renewer) start(s *cmdutil.Session) error {
 		due = r.advance(s.Ctx, cert, dueAt(cert, r.share))
 	}
 	if r.now().Before(due) {
-		if why := r.advice.waitReason; why != "" && !r.now().Before(dueAt(cert, r.share)) {
+		scheduled := dueAt(cert, r.share)
+		offSchedule := !r.now().Before(scheduled) || r.advice.end.Before(scheduled)
+		if why := r.advice.waitReason; why != "" && offSchedule {
 			s.Receiptf("%s: not renewed: %s", r.file, why)
 			s.Announce(&output.Summary{Sentence: "Nothing was changed: " + why + "."})
 		} else {

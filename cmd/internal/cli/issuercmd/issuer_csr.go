@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
@@ -118,8 +119,12 @@ func requesters(s *cmdutil.Session, c *client.Client) (nodes []wire.Node, shared
 }
 
 // certified reports whether the instance has a CA certificate that is less than halfway
-// through its lifetime.
+// through its lifetime, and whose chain is not about to expire.
 func certified(i wire.IssuerInstance) bool {
+	chainEndsFirst := i.ChainNotAfter != 0 && i.ChainNotAfter < i.NotAfter
+	if chainEndsFirst && time.Now().After(wire.Time(i.ChainNotAfter.Instant().Add(-report.ExpiryNotice)).Time()) {
+		return false
+	}
 	from, to := i.NotBefore.Time(), i.NotAfter.Time()
 	return i.Subject != "" && time.Now().Before(from.Add(to.Sub(from)/2))
 }
