@@ -57,6 +57,8 @@ type ConsumerTrust struct {
 type Acceptance struct {
 	// WhyUntestable is sample.WhyUntestable. If it is nil, no machine is tested for a certificate.
 	WhyUntestable func(raw []byte) string
+	// Hidden selects the keys that the caller may not read. Their verifiers are unknown. It may be nil.
+	Hidden func(lifecycle.KeyID) bool
 
 	cluster       Cluster
 	checked       map[lifecycle.KeyID]bool
@@ -110,15 +112,20 @@ func (a *Acceptance) Key(con *lifecycle.Consumer, key lifecycle.KeyID, digest st
 	if con.RetiredAt != 0 {
 		return KeyTrust{Trust: Trust{TrustUnknown, "the consumer is retired, so it no longer reports"}}
 	}
+	if a.Hidden != nil && a.Hidden(key) {
+		return KeyTrust{Trust: Trust{TrustUnknown, "your roles do not cover this key"}}
+	}
 	a.checkIssuers()
 	a.check(key)
+	published := sync.OnceValue(func() publishedCAs { return a.publishedCAs(key) })
 	out, now := KeyTrust{Machines: map[string]Trust{}}, a.cluster.Now
 	for _, row := range a.cluster.View.ConfirmationsOf(con.Name, key) {
 		if isGone(con, row, now) {
 			continue
 		}
 		machine := a.worst[machineID{con.Name, key, row.Instance}]
-		if fault, why := reportFault(row, digest, now); fault != "" {
+		hasCurrentKeys := row.Digest == digest || (row.Reported().Files == lifecycle.CRLFiles && published().areLoadedBy(row))
+		if fault, why := reportFault(row, hasCurrentKeys, now); fault != "" {
 			machine = lessSafe(Trust{fault, row.Instance + ": " + why}, machine)
 		}
 		machine.State = cmp.Or(machine.State, TrustLoaded)
@@ -133,13 +140,43 @@ func (a *Acceptance) Key(con *lifecycle.Consumer, key lifecycle.KeyID, digest st
 	return out
 }
 
+// publishedCAs tells for each kid in an issuer's trust set whether its chain is revoked or on hold.
+type publishedCAs map[string]bool
+
+func (a *Acceptance) publishedCAs(key lifecycle.KeyID) publishedCAs {
+	view, cas := a.cluster.View, publishedCAs{}
+	for _, ver := range view.Versions(key) {
+		for _, i := range view.PublicKeys(ver) {
+			if i.InTrustSet(ver) {
+				ca := view.CACertByKID(i.KID)
+				cas[i.KID] = ca != nil && view.RevokedInChain(ca) != nil
+			}
+		}
+	}
+	return cas
+}
+
+// areLoadedBy reports whether a machine accepts exactly these CAs, except revoked ones. Those stay in the
+// trust set while their keys are not revoked, but a machine with current CRLs rejects them.
+func (cas publishedCAs) areLoadedBy(row *lifecycle.Confirmation) bool {
+	for kid, revoked := range cas {
+		if !revoked && !slices.Contains(row.KIDs, kid) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(row.KIDs, func(kid string) bool {
+		_, published := cas[kid]
+		return !published
+	})
+}
+
 // isGone reports whether a machine was retired, or was ephemeral and has stopped reporting.
 func isGone(con *lifecycle.Consumer, row *lifecycle.Confirmation, now lifecycle.Instant) bool {
 	return row.RetiredAt != 0 || (con.Ephemeral && !row.Standing(now))
 }
 
 // reportFault returns "" if a machine's report shows that it has the current keys.
-func reportFault(row *lifecycle.Confirmation, digest string, now lifecycle.Instant) (fault TrustState, why string) {
+func reportFault(row *lifecycle.Confirmation, hasCurrentKeys bool, now lifecycle.Instant) (fault TrustState, why string) {
 	unexpired := func(s lifecycle.ProbedSample) bool { return !sampleExpired(s, now) }
 	switch probe := row.Reported().Probe; {
 	case probe != nil && slices.ContainsFunc(probe.Accepted, unexpired):
@@ -150,7 +187,7 @@ func reportFault(row *lifecycle.Confirmation, digest string, now lifecycle.Insta
 		return TrustUnknown, "its probe is inconclusive"
 	case probe != nil && len(probe.RefusedKeys)+len(probe.Withdrawn) > 0:
 		return TrustOutdated, ProbeText(probe)
-	case row.Digest != digest:
+	case !hasCurrentKeys:
 		return TrustOutdated, "it has not confirmed the current keys"
 	case row.Weak:
 		return TrustUnknown, "it fetched the keys, but has not confirmed that it loaded them"

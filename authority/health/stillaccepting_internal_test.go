@@ -23,8 +23,25 @@ func TestReportFault(t *testing.T) {
 		"withdrawn key":  {probe: lifecycle.ProbeResult{Withdrawn: []string{"kid"}}, want: TrustOutdated},
 	} {
 		row := &lifecycle.Confirmation{Digest: tc.digest, Weak: tc.weak, ExpiresAt: 3, Report: &lifecycle.VerifierReport{Probe: &tc.probe}}
-		if got, _ := reportFault(row, "", 2); got != tc.want {
+		if got, _ := reportFault(row, tc.digest == "", 2); got != tc.want {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+func TestMachineNeedNotLoadRevokedCA(t *testing.T) {
+	cas := publishedCAs{"active": false, "held": true}
+	for name, tc := range map[string]struct {
+		kids []string
+		want bool
+	}{
+		"all":                  {[]string{"active", "held"}, true},
+		"without the held one": {[]string{"active"}, true},
+		"only the held one":    {[]string{"held"}, false},
+		"with a withdrawn one": {[]string{"active", "withdrawn"}, false},
+	} {
+		if got := cas.areLoadedBy(&lifecycle.Confirmation{KIDs: tc.kids}); got != tc.want {
+			t.Errorf("%s: %t, want %t", name, got, tc.want)
 		}
 	}
 }

@@ -216,7 +216,9 @@ func addTrust(w *wire.ConsumerView, trust health.ConsumerTrust) {
 		for m := range key.Instances {
 			instance := &key.Instances[m]
 			machine, counted := ofKey.Machines[instance.Instance]
-			if !counted {
+			if ofKey.Machines == nil { // the consumer is retired, or the key is hidden
+				machine = ofKey.Trust
+			} else if !counted {
 				machine = health.Trust{State: health.TrustUnknown, Detail: "it is retired or deleted, so it is not counted"}
 			}
 			instance.Trust, instance.TrustDetail = wire.TrustState(machine.State), machine.Detail

@@ -28,6 +28,7 @@ func (c *call) localHealth(v *state.View) health.Cluster {
 func (c *call) stillAccepting() *health.Acceptance {
 	a := c.localHealth(c.snap.View).StillAccepting()
 	a.WhyUntestable = sample.WhyUntestable
+	a.Hidden = func(key lifecycle.KeyID) bool { return !c.readsKey(key) }
 	return a
 }
 

@@ -155,17 +155,12 @@ func (m *trustMapper) addVerifiers(n *wire.TrustNode, key lifecycle.KeyID) error
 		if con.Name != m.caller.Principal && !m.readsConsumers() {
 			continue
 		}
-		verifier := wire.TrustVerifier{State: wire.TrustUnknown, Detail: "your roles do not cover this key"}
-		if m.readsKey(key) {
-			set, err := m.Sets.Set(m.snap.View, key)
-			if err != nil {
-				return err
-			}
-			trust := m.verifiers.Key(con, key, set.Digest)
-			verifier = wire.TrustVerifier{State: wire.TrustState(trust.State), Detail: trust.Detail}
+		set, err := m.Sets.Set(m.snap.View, key)
+		if err != nil {
+			return err
 		}
-		verifier.Consumer = con.Name
-		n.Verifiers = append(n.Verifiers, verifier)
+		trust := m.verifiers.Key(con, key, set.Digest)
+		n.Verifiers = append(n.Verifiers, wire.TrustVerifier{Consumer: con.Name, State: wire.TrustState(trust.State), Detail: trust.Detail})
 	}
 	return nil
 }

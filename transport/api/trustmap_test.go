@@ -116,3 +116,19 @@ func TestTrustMapMarksRestrictedIssuers(t *testing.T) {
 		t.Errorf("a signer of root reads %+v", got)
 	}
 }
+
+func TestViewsHideTheTrustOfOtherTeamsKeys(t *testing.T) {
+	c := newEdgeCluster(t)
+	c.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "signer", Kind: lifecycle.Service,
+		Grants: []lifecycle.Grant{{Role: lifecycle.Operator, Keys: "root"}}}})
+	c.report(c.download(c.pki.Root.KID), nil)
+	c.revoke(c.pki.IssueClient(1, "a.test"))
+	for as, want := range map[string]wire.TrustState{"admin": wire.TrustRevoked, "edge": wire.TrustRevoked, "signer": wire.TrustUnknown} {
+		shown := get[wire.ConsumerView](t, c.ask(as, "GET", wire.Path(wire.PathConsumer, "edge"), nil))
+		for _, got := range []wire.TrustState{shown.Trust, shown.Keys[0].Trust, shown.Keys[0].Instances[0].Trust, c.trustNodes(as)["corp"].Verifiers[0].State} {
+			if got != want {
+				t.Errorf("%s reads %q, want %q: %+v", as, got, want, shown)
+			}
+		}
+	}
+}
