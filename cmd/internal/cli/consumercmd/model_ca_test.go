@@ -73,7 +73,7 @@ func (s *caSubject) operate() {
 	}
 }
 
-// toggle revokes or holds a valid certificate, and releases a held one.
+// toggle revokes or holds a valid certificate, releases a held one, and reports a revoked one as leaked.
 func (s *caSubject) toggle(c *credential) {
 	serial := must(lifecycle.ParseSerial(c.id))
 	switch {
@@ -82,12 +82,20 @@ func (s *caSubject) toggle(c *credential) {
 		s.log.Must(s.t, &command.ReleaseCertificates{Serials: []lifecycle.Serial{serial}})
 		c.revoked, c.held = false, false
 	case c.revoked:
+		if c.ca != nil && c.leakedAt.IsZero() {
+			s.logf("report %s as leaked", c.name)
+			s.pki.Revoke(serial, lifecycle.KeyCompromise)
+			c.leakedAt = time.Now()
+		}
 		return
 	default:
 		c.revoked, c.held, c.revokedAt = true, !s.oneIn(3), time.Now()
 		reason := lifecycle.Superseded
 		if c.held {
 			reason = lifecycle.CertificateHold
+		} else if c.ca != nil && len(s.history)%3 != 0 { // a random number would change the histories of the listed seeds
+			reason = lifecycle.KeyCompromise
+			c.leakedAt = c.revokedAt
 		}
 		s.logf("revoke %s: %s", c.name, reason)
 		s.pki.Revoke(serial, reason)
@@ -116,6 +124,8 @@ func (s *caSubject) download(files *contents) map[*credential]bool {
 	}
 	return listed
 }
+
+func (s *caSubject) signers() []lifecycle.KeyID { return []lifecycle.KeyID{pkitest.CorpName} }
 
 func (s *caSubject) report(c *credential) []wire.KeyRevocation {
 	return s.revocations(wire.QueryCertificate + "=" + c.id)

@@ -25,7 +25,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-const modelConsumer = "shop"
+const (
+	modelConsumer = "shop"
+	adminToken    = "chy_admin"
+)
 
 var quiet = slog.New(slog.DiscardHandler)
 
@@ -63,6 +66,8 @@ func (c *modelCluster) register(key lifecycle.KeyID) *client.Follower {
 		Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: tomorrow}})
 	hash := authority.HashToken("chy_shop")
 	c.log.Must(c.t, &command.AddToken{ID: "token-shop", Principal: modelConsumer, Hash: hash[:], ExpiresAt: tomorrow})
+	adminHash := authority.HashToken(adminToken)
+	c.log.Must(c.t, &command.AddToken{ID: "token-admin", Principal: ledgertest.Admin, Hash: adminHash[:], ExpiresAt: tomorrow})
 	server := &httptest.Server{Listener: memnet.Listen(), Config: &http.Server{Handler: http.HandlerFunc(c.serve)}}
 	server.Start()
 	c.t.Cleanup(server.Close)
@@ -84,6 +89,16 @@ func (c *modelCluster) revocations(query string) []wire.KeyRevocation {
 		c.t.Fatalf("report revocations: %s", w.Body)
 	}
 	return list.Items
+}
+
+func getAsAdmin[T any](c *modelCluster, path string) (response T) {
+	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "http://127.0.0.1"+path, nil)
+	r.Header.Set("Authorization", wire.BearerScheme+adminToken)
+	c.api.ServeHTTP(w, r)
+	if err := json.Unmarshal(w.Body.Bytes(), &response); err != nil || w.Code != http.StatusOK {
+		c.t.Fatalf("%s: %s", path, w.Body)
+	}
+	return response
 }
 
 // pass advances the clock of the synctest bubble, and moves that of the cluster to it.

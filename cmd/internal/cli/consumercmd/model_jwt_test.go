@@ -85,6 +85,7 @@ func (s *jwtSubject) operate() {
 		for _, c := range s.watched {
 			if !c.revoked {
 				c.revoked, c.revokedAt = true, time.Now()
+				c.leakedAt = c.revokedAt
 			}
 		}
 		s.active, s.next = s.bind(), nil
@@ -135,6 +136,8 @@ func (s *jwtSubject) download(files *contents) map[*credential]bool {
 	}
 	return keys
 }
+
+func (s *jwtSubject) signers() []lifecycle.KeyID { return []lifecycle.KeyID{jwtKey} }
 
 func (s *jwtSubject) report(c *credential) []wire.KeyRevocation {
 	return slices.DeleteFunc(s.revocations(wire.QueryKey+"="+jwtKey), func(r wire.KeyRevocation) bool { return !slices.Contains(r.Versions, c.version) })

@@ -16,6 +16,7 @@ type credential struct {
 
 	revoked, held bool
 	revokedAt     time.Time
+	leakedAt      time.Time // when it was reported as compromised
 	withdrawn     bool
 
 	// acceptedBy is the service if it accepted the credential at its last probe, while that was revoked.
@@ -23,6 +24,11 @@ type credential struct {
 }
 
 func (c *credential) isRevoked() bool { return c.revoked || (c.ca != nil && c.ca.revoked) }
+
+// leakIsOverdue reports whether people must be alerted about a machine that accepts the credential.
+func (c *credential) leakIsOverdue() bool {
+	return !c.leakedAt.IsZero() && (c.ca == nil || time.Since(c.leakedAt) >= leakGrace)
+}
 
 // revokedSince returns the time of the first revocation that is still in force.
 func (c *credential) revokedSince() time.Time {

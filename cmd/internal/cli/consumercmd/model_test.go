@@ -42,7 +42,7 @@ func seedCount() int {
 }
 
 // TestVerifierModel runs random histories through the real probe rounds, schedule, reporter, SDK, API and
-// rotation planner, and compares the report with a simulated service whose behavior it knows. The files
+// rotation planner, and compares every view with a simulated service whose behavior it knows. The files
 // and the probe's connections are stand-ins. To repeat one seed, use -run TestVerifierModel/^SEED$.
 func TestVerifierModel(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small, and collected too often
@@ -54,7 +54,8 @@ func TestVerifierModel(t *testing.T) {
 		})
 	}
 	t.Logf("checked: %v", seen)
-	for _, want := range []string{"trusts", "silent", "loaded", "tested", "activation", "withdrawn_key_accepted", "probe_failing"} {
+	for _, want := range []string{"trusts", "silent", "loaded", "tested", "activation", "withdrawn_key_accepted", "probe_failing",
+		"view of an accepted credential", "alert about a certificate"} {
 		if ran >= fixedSeeds && seen[want] == 0 {
 			t.Errorf("no history has reached %s", want)
 		}
@@ -69,10 +70,11 @@ func TestVerifierModelAtTheSampleLimit(t *testing.T) {
 }
 
 func playSeed(t *testing.T, seed uint64, seen map[string]int) {
+	slack := startSlack(t)
 	cryptotest.SetGlobalRandom(t, seed)
 	synctest.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Second) // lets the batchers' goroutines exit
-		newWorld(t, seed, seen).play()
+		newWorld(t, seed, slack, seen).play()
 	})
 }
 
@@ -87,6 +89,8 @@ type subject interface {
 	download(*contents) map[*credential]bool
 	// report returns the revocations that concern a credential.
 	report(*credential) []wire.KeyRevocation
+	// signers returns the keys whose reports an auditor reads.
+	signers() []lifecycle.KeyID
 }
 
 type world struct {
@@ -95,6 +99,7 @@ type world struct {
 	random   *rand.Rand
 	follower *client.Follower
 	agent    *agent
+	slack    slackServer
 	files    map[*credential]bool
 	service  *service
 	reported *service // as last probed; nil if the agent has run without a probe since
@@ -112,14 +117,15 @@ type observation struct {
 	service *service
 }
 
-func newWorld(t *testing.T, seed uint64, seen map[string]int) *world {
+func newWorld(t *testing.T, seed uint64, slack slackServer, seen map[string]int) *world {
 	time.Sleep(time.Until(ledgertest.NewClock().Now()))
-	w := &world{random: rand.New(rand.NewPCG(seed, 0)), credentials: map[string]*credential{}, seen: seen}
+	w := &world{random: rand.New(rand.NewPCG(seed, 0)), credentials: map[string]*credential{}, slack: slack, seen: seen}
 	if seed%2 == 0 {
 		w.subject = newCASubject(t, w)
 	} else {
 		w.subject = newJWTSubject(t, w)
 	}
+	w.addWebhook()
 	w.service = &service{behavior: correct, saysRevoked: w.oneIn(3)}
 	w.startAgent(true)
 	w.runAgent()
@@ -157,6 +163,7 @@ func (w *world) play() {
 		}
 		w.subject.settle()
 		w.checkReports()
+		w.checkViews()
 	}
 	w.changeService(correct)
 	if !w.hasProbe() {
@@ -165,7 +172,9 @@ func (w *world) play() {
 	w.runForAnHour()
 	w.runAgent() // for the accepted samples that did not fit into one round
 	w.checkReports()
+	w.checkViews()
 	w.checkNoAlarm()
+	w.checkCalmViews()
 }
 
 func (w *world) changeService(b behavior) {
