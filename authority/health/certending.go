@@ -110,6 +110,6 @@ func (p *problems) certificateNotices() {
 	}
 	if n := found.expired; n.count > 0 {
 		p.add(warning, codeCertificatesExpired, "", "chancery report renewals; to dismiss one before 7 days have passed, "+dismissExpired,
-			"certificates that were renewed regularly have expired without a successor, and may still be served (%d): %s", n.count, n)
+			"certificates have expired without a successor, and may still be served (%d): %s", n.count, n)
 	}
 }

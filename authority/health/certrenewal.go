@@ -11,8 +11,8 @@ import (
 const (
 	// singleUse is the lifetime below which a certificate is late only if it belongs to a series of renewals.
 	singleUse = 7 * lifecycle.Day
-	// expiredListed is how long the last certificate of a series stays late after it has expired, because
-	// a server may still present it.
+	// expiredListed is how long a late certificate stays listed after it has expired, because a server
+	// may still present it.
 	expiredListed = 7 * lifecycle.Day
 	// vaultLatePercent is later than Vault's agent renews: after 85 to 95% of the lifetime.
 	vaultLatePercent = 96
@@ -86,14 +86,15 @@ func (v *Validity) Late(cert *lifecycle.Certificate) bool {
 // unreplaced describes a certificate without a successor.
 func (v *Validity) unreplaced(cert *lifecycle.Certificate, inSeries bool) CertificateRenewal {
 	now, listedUntil := v.cluster.Now, cert.NotAfter
-	if inSeries {
+	expectsRenewal := inSeries || cert.NotAfter >= cert.NotBefore.Add(singleUse)
+	if expectsRenewal {
 		listedUntil = listedUntil.Add(expiredListed)
 	}
 	if !cert.ToRenew() || !takesPartInRenewals(cert) || now > listedUntil {
 		return CertificateRenewal{}
 	}
 	r := CertificateRenewal{Needed: true}
-	if inSeries || cert.NotAfter >= cert.NotBefore.Add(singleUse) {
+	if expectsRenewal {
 		r.LateAt = regularLateAt(cert)
 	}
 	// Unlike EarlyRenewal, this covers deadlines that a renewal alone cannot avoid.

@@ -251,7 +251,7 @@ func (s *renewalSearch) addImported(ctx context.Context) error {
 		failing[ca.KID] = s.failsInTime(ca)
 	}
 	var all []dated
-	rows, err := s.View.ImportedToRenew(s.Now, math.MaxInt64, func(id lifecycle.UntrackedID, notBefore, notAfter lifecycle.Instant) {
+	rows, err := s.View.ImportedToRenew(s.Now.Add(-expiredListed), math.MaxInt64, func(id lifecycle.UntrackedID, notBefore, notAfter lifecycle.Instant) {
 		selected := notAfter <= s.query.Until && (!s.query.OnlyLate || s.mayBeLate(notBefore, notAfter))
 		if selected || failing[id.KID] {
 			all = append(all, dated{id, notBefore, notAfter})

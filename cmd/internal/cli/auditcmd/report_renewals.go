@@ -22,7 +22,7 @@ func newCmdReportRenewals() *cmdutil.Command {
 			The report covers roots, CAs, imported CRLs, certificates, tokens and owners' confirmations.
 			It omits what the cluster renews itself, certificates and tokens that have been replaced,
 			and SSH logins. A row is late once its regular renewal has been missed: clients renew the
-			other certificates by themselves. A certificate that was renewed regularly stays listed for
+			other certificates by themselves. A late certificate stays listed for
 			7 days after it has expired. The report cannot list the client certificates with which
 			principals log in, because the cluster stores only their keys.`,
 		Examples: []string{"chancery report renewals", "chancery report renewals --expires-before 180d -o csv"},
