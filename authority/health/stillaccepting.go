@@ -57,7 +57,8 @@ type ConsumerTrust struct {
 type Acceptance struct {
 	// WhyUntestable is sample.WhyUntestable. If it is nil, no machine is tested for a certificate.
 	WhyUntestable func(raw []byte) string
-	// Hidden selects the keys that the caller may not read. Their verifiers are unknown. It may be nil.
+	// Hidden selects the keys that the caller may not read. Their verifiers are unknown, and no text
+	// contains their names. It may be nil.
 	Hidden func(lifecycle.KeyID) bool
 
 	cluster       Cluster
@@ -112,7 +113,7 @@ func (a *Acceptance) Key(con *lifecycle.Consumer, key lifecycle.KeyID, digest st
 	if con.RetiredAt != 0 {
 		return KeyTrust{Trust: Trust{TrustUnknown, "the consumer is retired, so it no longer reports"}}
 	}
-	if a.Hidden != nil && a.Hidden(key) {
+	if a.isHidden(key) {
 		return KeyTrust{Trust: Trust{TrustUnknown, "your roles do not cover this key"}}
 	}
 	a.checkIssuers()
@@ -138,6 +139,16 @@ func (a *Acceptance) Key(con *lifecycle.Consumer, key lifecycle.KeyID, digest st
 	out.Trust = lessSafe(out.Trust, a.worst[machineID{con.Name, key, ""}])
 	out.State = cmp.Or(out.State, TrustUnknown)
 	return out
+}
+
+func (a *Acceptance) isHidden(key lifecycle.KeyID) bool { return a.Hidden != nil && a.Hidden(key) }
+
+// nameOf returns the name of a key for the caller. Only the revocations of a CA concern the verifiers of other keys.
+func (a *Acceptance) nameOf(key lifecycle.KeyID) string {
+	if a.isHidden(key) {
+		return "another CA"
+	}
+	return string(key)
 }
 
 // publishedCAs tells for each kid in an issuer's trust set whether its chain is revoked or on hold.
@@ -218,13 +229,13 @@ func (a *Acceptance) check(key lifecycle.KeyID) {
 	a.checked[key] = true
 	view := a.cluster.View
 	for _, r := range view.KeyRevocations(key) {
-		a.record(r.Revoked, "a revoked key of "+string(key))
+		a.record(r.Revoked, "a revoked key of "+a.nameOf(key))
 		if view.Issuer(key) != nil {
 			a.revokedCAs = append(a.revokedCAs, r.Revoked)
 		}
 	}
 	for _, r := range a.certificateRevocations(key) {
-		a.record(r, "a revoked certificate of "+string(key))
+		a.record(r, "a revoked certificate of "+a.nameOf(key))
 	}
 	for _, ver := range view.Versions(key) {
 		for _, i := range view.PublicKeys(ver) {
@@ -239,9 +250,13 @@ func (a *Acceptance) check(key lifecycle.KeyID) {
 func (a *Acceptance) record(r state.Revoked, subject string) {
 	a.hasRevocations = true
 	untestable := sync.OnceValue(func() string { return a.whyUntestable(r) })
+	hidden := a.isHidden(r.Key)
 	for _, m := range a.cluster.View.ActiveVerifiers(r, a.cluster.Now) {
 		if m.State == lifecycle.VerifierTested && untestable() != "" {
 			m.State, m.Detail = lifecycle.VerifierLoaded, untestable()
+		}
+		if hidden { // the cause may contain the key's name
+			m.Detail = "your roles do not cover that CA"
 		}
 		found := Trust{State: TrustUnknown, Detail: cmp.Or(m.Instance, m.Consumer.Name) + ", for " + subject + ": " + m.Detail}
 		switch m.State {
@@ -263,7 +278,7 @@ func (a *Acceptance) record(r state.Revoked, subject string) {
 func (a *Acceptance) recordOutdated(lastChange state.Revoked) {
 	for _, m := range a.cluster.View.ActiveVerifiers(lastChange, a.cluster.Now) {
 		if m.State == lifecycle.VerifierTrusts {
-			a.add(m, Trust{TrustOutdated, m.Instance + " lacks the last change to the revocation list of " + string(lastChange.Key)})
+			a.add(m, Trust{TrustOutdated, m.Instance + " lacks the last change to the revocation list of " + a.nameOf(lastChange.Key)})
 		}
 	}
 }
@@ -294,7 +309,7 @@ func (a *Acceptance) whyUntestable(r state.Revoked) string {
 }
 
 // Uncounted returns a warning for each kind of verifier whose state is missing from the results so far.
-// consumers are those that the caller shows. The warnings name no other consumer, and no key but an issuer.
+// consumers are those that the caller shows. The warnings name no other consumer.
 func (a *Acceptance) Uncounted(consumers []*lifecycle.Consumer) (warnings []string) {
 	a.checkIssuers()
 	view := a.cluster.View
@@ -304,7 +319,7 @@ func (a *Acceptance) Uncounted(consumers []*lifecycle.Consumer) (warnings []stri
 	omitted := map[string]bool{}
 	for _, r := range a.revokedCAs {
 		if view.OmitsSiblings(r, a.cluster.Now) {
-			omitted[string(r.Key)] = true
+			omitted[a.nameOf(r.Key)] = true
 		}
 	}
 	if len(omitted) > 0 {

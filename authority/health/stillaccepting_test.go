@@ -251,6 +251,30 @@ func TestStillAcceptingCrossCertificate(t *testing.T) {
 	e.want(health.TrustRevoked, overdue)
 }
 
+func TestStillAcceptingNamesNoHiddenCA(t *testing.T) {
+	for name, tc := range map[string]struct {
+		report func(*edge)
+		want   string
+	}{
+		"counted":     {(*edge).reload, "web-1 trusts a revoked key of "},
+		"not counted": {func(e *edge) { e.report(nil, e.kid) }, "may accept the revoked CA keys of "},
+	} {
+		e := newEdge(newWorld(t), "corp", lifecycle.Required)
+		e.pki.Sibling("mesh")
+		tc.report(e)
+		e.pass(time.Second)
+		e.do(&command.Revoke{Key: "mesh", Reason: lifecycle.KeyCompromise})
+		for _, hidden := range []bool{false, true} {
+			a := e.accepting(e.View())
+			a.Hidden = func(key lifecycle.KeyID) bool { return hidden && key != "corp" }
+			got := fmt.Sprint(a.Key(e.View().Consumer("edge"), "corp", loadedDigest), a.Uncounted(nil))
+			if !strings.Contains(got, tc.want) || strings.Contains(got, "mesh") == hidden {
+				t.Errorf("%s, hidden %t: %s", name, hidden, got)
+			}
+		}
+	}
+}
+
 func TestStillAcceptingAfterReadError(t *testing.T) {
 	e := newEdge(newWorld(t), "corp", lifecycle.Required)
 	e.reload()
