@@ -280,11 +280,11 @@ func (r *listReader) prune() {
 // firstIndexInGrace returns the first log entry that is younger than leakGrace. The date of a revocation
 // does not tell its age, because an import keeps the original date. After a read error, no entry is young.
 func firstIndexInGrace(v *state.View, now lifecycle.Instant) uint64 {
-	index := uint64(math.MaxUint64)
 	first, err := v.EventSince(now.Add(-leakGrace) + 1)
 	if err != nil {
-		return index
+		return math.MaxUint64
 	}
+	index := v.Position().Index + 1 // cold rows and cached lists can be newer than v
 	err = v.Leaves(first, func(_ uint64, l *state.Leaf, _ []byte) bool {
 		index = l.Index
 		return false

@@ -289,6 +289,20 @@ func TestStillAcceptingAfterReadError(t *testing.T) {
 	e.want(health.TrustRevoked, quiet) // the failure was not cached
 }
 
+// Cold rows can be newer than the view of a request.
+func TestCompromiseAfterTheViewHidesNoOverdueOne(t *testing.T) {
+	e := newEdge(newWorld(t), "corp", lifecycle.Required)
+	before := e.currentCRL()
+	e.report(before)
+	e.revoke(lifecycle.KeyCompromise)
+	e.pass(time.Hour)
+	e.report(before) // advances the log's clock without an event
+	old := e.viewWith(func(read func(state.Reader) error) error { return read(e.Rows()) })
+	e.revokeUntracked(lifecycle.KeyCompromise, 0)
+	e.trust(old)
+	e.want(health.TrustRevoked, overdue)
+}
+
 func TestRevocationListsAreNotReadAgain(t *testing.T) {
 	e := newEdge(newWorld(t), "corp", lifecycle.Required)
 	e.reload()
