@@ -14,7 +14,7 @@ type CertificateHoldout struct {
 	Consumer  *lifecycle.Consumer
 	CA        lifecycle.KeyID   // that signed the certificate
 	Key       lifecycle.KeyID   // for which the consumer reports: the CA, or a related key
-	RevokedAt lifecycle.Instant // of the newest revocation that it lacks
+	RevokedAt lifecycle.Instant // of the newest revocation that it lacks; 0 after a read error
 	Machines  int
 }
 
@@ -77,7 +77,9 @@ func (a *Acceptance) holdouts(revocations []state.Revoked) (out []CertificateHol
 				out = append(out, CertificateHoldout{Consumer: m.Consumer, CA: r.Key, Key: m.Key})
 			}
 			h := &out[place]
-			h.RevokedAt = max(h.RevokedAt, r.At)
+			if a.unreadable == nil { // otherwise r.At may be the current time
+				h.RevokedAt = max(h.RevokedAt, r.At)
+			}
 			if id := (machine{place, m.Instance}); !counted[id] {
 				counted[id] = true
 				h.Machines += m.Machines

@@ -1,6 +1,7 @@
 package reminder
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 func TestLeakedCertificateRemindsBothOwners(t *testing.T) {
@@ -37,4 +39,15 @@ func TestLeakedCertificateRemindsBothOwners(t *testing.T) {
 	check("just after the compromise", 0)
 	l.Pass(t, 2*time.Minute)
 	check("after two minutes", 1)
+
+	machine, err := state.LoadMachine(l.Rows())
+	if err != nil {
+		t.Fatal(err)
+	}
+	broken := state.NewView(machine.Root(), func(func(state.Reader) error) error { return errors.New("the disk has failed") })
+	first, _ := Topics[0].Collect(t.Context(), broken, l.Clock().At())
+	second, _ := Topics[0].Collect(t.Context(), broken, l.Clock().At().Add(lifecycle.Minute))
+	if first["consumer"].Count != 1 || first["consumer"].Digest != second["consumer"].Digest {
+		t.Errorf("while the revocations are unreadable: %+v, and then %+v, want the same item", first["consumer"], second["consumer"])
+	}
 }
