@@ -175,12 +175,31 @@ func (a *Acceptance) changedLists(ca lifecycle.KeyID) (out []state.Revoked) {
 			if tally.RevokedIndex == 0 {
 				continue
 			}
-			if own := view.CACertByKID(i.KID); own == nil || tally.Lasting || a.cluster.Now <= max(own.NotAfter, tally.LastNotAfter) {
+			if own := view.CACertByKID(i.KID); own == nil || tally.Lasting || !a.hasExpired(own, tally) {
 				out = append(out, listRevocation(ca, i.KID, tally.RevokedIndex, a.cluster.Now))
 			}
 		}
 	}
 	return out
+}
+
+// hasExpired reports whether a CA key's certificate has expired, and no other one gives a valid chain to
+// the certificates that outlast it. An imported CA may have signed such certificates.
+func (a *Acceptance) hasExpired(ca *lifecycle.CACert, tally *lifecycle.CertTally) bool {
+	now := a.cluster.Now
+	if now <= ca.NotAfter {
+		return false
+	}
+	if now > tally.LastNotAfter {
+		return true
+	}
+	links, err := a.cluster.View.CALinks(ca)
+	a.unreadable = cmp.Or(a.unreadable, err)
+	return err == nil && allExpired(links, now)
+}
+
+func allExpired(links []state.CALink, now lifecycle.Instant) bool {
+	return !slices.ContainsFunc(links, func(l state.CALink) bool { return now <= l.Own().NotAfter })
 }
 
 // newestOnList returns the newest matching revocation on a list. If the list cannot be read, its last

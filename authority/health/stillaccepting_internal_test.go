@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 func TestReportFault(t *testing.T) {
@@ -42,6 +43,18 @@ func TestMachineNeedNotLoadRevokedCA(t *testing.T) {
 	} {
 		if got := cas.areLoadedBy(&lifecycle.Confirmation{KIDs: tc.kids}); got != tc.want {
 			t.Errorf("%s: %t, want %t", name, got, tc.want)
+		}
+	}
+}
+
+func TestFormerCertificateKeepsCAValid(t *testing.T) {
+	links := []state.CALink{
+		{Kind: state.LinkCurrent, Certs: []state.LinkCert{{NotAfter: 10}}},
+		{Kind: state.LinkFormer, Certs: []state.LinkCert{{NotAfter: 20}}},
+	}
+	for now, want := range map[lifecycle.Instant]bool{20: false, 21: true} {
+		if got := allExpired(links, now); got != want {
+			t.Errorf("at %d: %t, want %t", now, got, want)
 		}
 	}
 }

@@ -171,6 +171,13 @@ func TestStillAcceptingCertificates(t *testing.T) {
 			e.pass(2 * day) // the CA has expired
 			e.want(health.TrustUnknown, quiet)
 		},
+		"certificate that outlasts its CA": func(e *edge) {
+			e.revokeUntracked(lifecycle.KeyCompromise, e.Clock().At().Add(30*lifecycle.Day))
+			e.reload()
+			e.pass(3 * day)
+			e.report(&lifecycle.VerifierReport{Files: lifecycle.CRLFiles}) // a report omits the CRL of an expired CA
+			e.want(health.TrustOutdated, quiet)
+		},
 		"retired machine": func(e *edge) {
 			e.revoke(lifecycle.KeyCompromise)
 			e.pass(grace)
@@ -301,6 +308,16 @@ func TestCompromiseAfterTheViewHidesNoOverdueOne(t *testing.T) {
 	e.revokeUntracked(lifecycle.KeyCompromise, 0)
 	e.trust(old)
 	e.want(health.TrustRevoked, overdue)
+}
+
+func TestUnreadableCADoesNotCountAsExpired(t *testing.T) {
+	e := newEdge(newWorld(t), "corp", lifecycle.Required)
+	e.revokeUntracked(lifecycle.KeyCompromise, e.Clock().At().Add(30*lifecycle.Day))
+	e.pass(3 * day)
+	broken := e.viewWith(func(func(state.Reader) error) error { return errors.New("the disk has failed") })
+	if _, notice := e.trust(broken); !notice {
+		t.Error("got no notice")
+	}
 }
 
 func TestRevocationListsAreNotReadAgain(t *testing.T) {
