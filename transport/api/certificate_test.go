@@ -19,7 +19,7 @@ func (n *node) certify(ca *lifecycle.CACert, count int) (serials []string) {
 	return n.certifyFor(ca, count, lifecycle.Day)
 }
 
-func (n *node) certifyFor(ca *lifecycle.CACert, count int, life lifecycle.Milliseconds) (serials []string) {
+func (n *node) certifyFor(ca *lifecycle.CACert, count int, life lifecycle.Milliseconds, dns ...string) (serials []string) {
 	n.t.Helper()
 	if n.ledger.View().Principal("web") == nil {
 		n.ledger.Must(n.t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "web", Kind: lifecycle.Service, Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: string(ca.Issuer)}}}})
@@ -31,7 +31,7 @@ func (n *node) certifyFor(ca *lifecycle.CACert, count int, life lifecycle.Millis
 		serial, spki := lifecycle.NewSerial(now, [13]byte{12: byte(i + 1)}), []byte{0x30, 1, byte(i)}
 		der, tbs := fsmtest.Certificate(serial, spki, from, from.Add(life))
 		n.ledger.Must(n.t, &command.IssueIntents{Node: ca.Node, Items: []command.IssueItem{{Serial: serial, Issuer: ca.Issuer, Version: ca.Version, KID: ca.KID, Profile: "server",
-			ProfileHash: hash([]byte("server")), TBSHash: hash(tbs), SPKIHash: hash(spki), NotBefore: from, NotAfter: from.Add(life),
+			ProfileHash: hash([]byte("server")), TBSHash: hash(tbs), SPKIHash: hash(spki), DNS: dns, NotBefore: from, NotAfter: from.Add(life),
 			DeadlineAt: now.Add(lifecycle.Minute), Requester: "web"}}})
 		n.ledger.Must(n.t, &command.RecordIssued{Node: ca.Node, Items: []command.IssuedItem{{Serial: serial, DER: der}}})
 		serials = append(serials, serial.String())

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -76,6 +77,28 @@ func TestViewsAgreeOnReplacement(t *testing.T) {
 		t.Errorf("late renewals after the CA's revocation = %+v", got)
 	}
 	refused(t, c.ask("admin", "GET", wire.PathRenewalReport+"?state=good", nil), wire.Invalid)
+}
+
+// A replaced certificate is still valid, so its key is still in use.
+func TestOldKeysIncludeReplacedCertificates(t *testing.T) {
+	n := start(t)
+	ca, _ := n.rootOn("node2")
+	var serials []string
+	for range 3 { // they have the same key
+		serials = append(serials, n.certifyFor(ca, 1, 4*lifecycle.Hour, "a.test")...)
+		n.ledger.Pass(t, time.Hour)
+	}
+	terms := pki.Builtin("server").Terms
+	terms.MaxKeyLifetime = 4 * lifecycle.Hour
+	n.ledger.Must(t, &command.SetProfile{Name: "server", Terms: terms})
+	var got []string
+	for _, key := range get[wire.Calendar](t, n.ask(n.afresh("admin"), "GET", wire.PathCalendar, nil)).OldKeys.Items {
+		got = append(got, key.Serial)
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, serials[1:]) {
+		t.Errorf("old keys of %q, want %q", got, serials[1:])
+	}
 }
 
 // TestCalendar counts by day what somebody has to renew, also behind thousands that were.

@@ -35,13 +35,6 @@ func (c *call) oldKeys() (w wire.OldKeys, rows int, err error) {
 			}
 		}
 		if since < cert.Serial.At() && p.KeyTooOld(since, cert.NotAfter) { // a key's first certificate is always allowed
-			renewal, err := c.validity().RenewalOf(cert)
-			if err != nil {
-				return w, rows, err
-			}
-			if renewal.Replaced {
-				continue
-			}
 			w.Items = append(w.Items, wire.OldKey{Serial: cert.Serial.String(), Name: nameOf(cert), Requester: cert.Requester, Profile: cert.Profile,
 				KeySince: wire.Time(since), NotAfter: wire.Time(cert.NotAfter), MaxKeyLifetime: p.MaxKeyLifetime})
 		}
