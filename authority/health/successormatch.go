@@ -135,6 +135,7 @@ func (m *matcher) add(cert *lifecycle.Certificate, deadline *Deadline) {
 func (m *matcher) strongestFirst() []evidence {
 	anyTime := []period{whileValid, afterwards}
 	otherIssuer := func(old, next *member) bool { return old.Issuer != next.Issuer }
+	otherIssuersAccount := func(old, next *member) bool { return otherIssuer(old, next) && next.Account != "" }
 	return []evidence{
 		{key: func(c *member) string { return string(c.SPKIHash) }, periods: anyTime},
 		{key: func(c *member) string { return c.Account }, applies: func(old *member) bool { return old.Account != "" }, periods: anyTime},
@@ -142,7 +143,7 @@ func (m *matcher) strongestFirst() []evidence {
 		// The credential was rotated, or was a login.
 		{applies: m.lostCredential, accepts: m.followsLostCredential, periods: byLikelihood, weak: true},
 		// An ACME client needs a new account to move to another issuer.
-		{applies: func(old *member) bool { return old.Account != "" && !m.sameIssuer }, accepts: otherIssuer, periods: byLikelihood, weak: true},
+		{applies: func(old *member) bool { return old.Account != "" && !m.sameIssuer }, accepts: otherIssuersAccount, periods: byLikelihood, weak: true},
 		// After a failure of the chain, an admin may issue the replacements.
 		{applies: hasBrokenChain, periods: []period{sinceChainBroke}, anyRequester: true},
 		{applies: func(old *member) bool { return old.deadline != nil && !m.sameIssuer }, accepts: otherIssuer, periods: anyTime, anyRequester: true},

@@ -64,3 +64,37 @@ func TestTooManyCertificatesCountAsNotReplaced(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
+
+// Unlike a token, an account identifies one machine, so the unread archive is no reason for doubt.
+func TestACMEAccountReplacesAtAnyTime(t *testing.T) {
+	for account, replaces := range map[string]bool{"first": true, "second": false} {
+		v, certs := sharedName(t, 0, 30)
+		certs[0].Account = "first"
+		certs[1].Account = account
+		got := matchSuccessors(v, certs, certs[1].IssuedAt)[certs[0].Serial]
+		if (got.successor != nil) != replaces || got.doubt != "" {
+			t.Errorf("ordered by the %s account: %+v", account, got)
+		}
+	}
+}
+
+func TestACMEClientMovesToAnotherIssuer(t *testing.T) {
+	for name, tc := range map[string]struct {
+		edit     func(next *lifecycle.Certificate)
+		replaces bool
+	}{
+		"another issuer":    {func(*lifecycle.Certificate) {}, true},
+		"same issuer":       {func(next *lifecycle.Certificate) { next.Issuer = "old" }, false},
+		"another requester": {func(next *lifecycle.Certificate) { next.Requester = "other" }, false},
+		"without ACME":      {func(next *lifecycle.Certificate) { next.Account = "" }, false},
+	} {
+		v, certs := sharedName(t, 0, 30)
+		old, next := certs[0], certs[1]
+		old.Issuer, old.Account = "old", "first"
+		next.Issuer, next.Account = "new", "second"
+		tc.edit(next)
+		if got := matchSuccessors(v, certs, 0)[old.Serial]; (got.successor != nil) != tc.replaces {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
