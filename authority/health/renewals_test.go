@@ -1,6 +1,7 @@
 package health_test
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
@@ -102,7 +103,7 @@ func (f *fleet) issue(label string, edits ...func(*command.IssueItem)) lifecycle
 	spki := append([]byte{0x30, byte(len(it.SPKIHash))}, it.SPKIHash...)
 	der, tbs := fsmtest.Certificate(it.Serial, spki, it.NotBefore, it.NotAfter)
 	it.SPKIHash, it.TBSHash = hashOf(string(spki)), hashOf(string(tbs))
-	node := f.View().CACertByKID(it.KID).Node
+	node := cmp.Or(f.View().CACertByKID(it.KID).Node, f.nodes[0]) // a shared key has none
 	f.do(&command.IssueIntents{Node: node, Items: []command.IssueItem{it}}, &command.RecordIssued{Node: node, Items: []command.IssuedItem{{Serial: it.Serial, DER: der}}})
 	if cert, err := f.View().Certificate(it.Serial); err != nil || cert == nil || cert.State != lifecycle.CertIssued {
 		f.t.Fatalf("%s was not issued: %+v, %v", label, cert, err)
@@ -315,6 +316,26 @@ func TestReissueAfterCARevocation(t *testing.T) {
 	f.want("a1-replica! b1 o1")
 	f.issue("o2", func(it *command.IssueItem) { it.Profile = "client" }) // by another issuer
 	f.want("b1 o1 o2")
+}
+
+// underShortChain makes a certificate that outlasts the root of tls, which expires in 10 days.
+func (f *fleet) underShortChain() (*outsideChain, func(*command.IssueItem)) {
+	o := newOutsideChain(f.world)
+	o.certify("a", 10, 1825)
+	return o, func(it *command.IssueItem) {
+		it.Issuer, it.KID = "tls", o.ca().KID
+		it.NotAfter = it.NotBefore.Add(30 * lifecycle.Day)
+	}
+}
+
+func TestOnlyItsRequesterReplacesACertificateWhoseChainExpires(t *testing.T) {
+	f := newFleet(t)
+	_, byTLS := f.underShortChain()
+	f.issue("a1", byTLS)
+	f.issue("o1", lasting(30*lifecycle.Day))
+	f.want("a1 o1")
+	f.issue("b1", lasting(30*lifecycle.Day))
+	f.want("b1 o1")
 }
 
 func TestExpiredCertificateOfASeries(t *testing.T) {

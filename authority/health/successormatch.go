@@ -136,6 +136,11 @@ func (m *matcher) strongestFirst() []evidence {
 	anyTime := []period{whileValid, afterwards}
 	otherIssuer := func(old, next *member) bool { return old.Issuer != next.Issuer }
 	otherIssuersAccount := func(old, next *member) bool { return otherIssuer(old, next) && next.Account != "" }
+	// A chain that only expires is no emergency, in which an admin would issue the replacements.
+	hasMoved := func(old, next *member) bool {
+		sameRequester := old.Requester == next.Requester && old.Person == next.Person
+		return otherIssuer(old, next) && (sameRequester || hasBrokenChain(old))
+	}
 	return []evidence{
 		{key: func(c *member) string { return string(c.SPKIHash) }, periods: anyTime},
 		{key: func(c *member) string { return c.Account }, applies: func(old *member) bool { return old.Account != "" }, periods: anyTime},
@@ -146,7 +151,7 @@ func (m *matcher) strongestFirst() []evidence {
 		{applies: func(old *member) bool { return old.Account != "" && !m.sameIssuer }, accepts: otherIssuersAccount, periods: byLikelihood, weak: true},
 		// After a failure of the chain, an admin may issue the replacements.
 		{applies: hasBrokenChain, periods: []period{sinceChainBroke}, anyRequester: true},
-		{applies: func(old *member) bool { return old.deadline != nil && !m.sameIssuer }, accepts: otherIssuer, periods: anyTime, anyRequester: true},
+		{applies: func(old *member) bool { return old.deadline != nil && !m.sameIssuer }, accepts: hasMoved, periods: anyTime, anyRequester: true},
 		// An expired certificate cannot be revoked, so this is how to dismiss it.
 		{applies: func(old *member) bool { return m.now > old.NotAfter }, accepts: func(_, next *member) bool { return next.State == lifecycle.CertRevoked },
 			periods: []period{afterwards}, anyRequester: true},
