@@ -429,6 +429,30 @@ func TestTokenRenewals(t *testing.T) {
 	want("b o")
 }
 
+func TestConsumerTokenIsReplacedOnlyByEnrolment(t *testing.T) {
+	f := newFleet(t)
+	late := func() bool {
+		rows := f.renewals(health.RenewalQuery{Tokens: f.View().Tokens(), OnlyLate: true}).Items
+		return slices.ContainsFunc(rows, func(r health.Renewal) bool { return r.ID == tokenID("e") })
+	}
+	record := command.ConsumerRecord{Name: "edge", Owner: "web-team", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{"fleet"}, Lifetime: lifecycle.Day}
+	f.do(&command.RegisterConsumer{Consumer: record, Enrolment: command.Enrolment{Hash: hashOf("secret"), ExpiresAt: f.Clock().At().Add(lifecycle.Day)}})
+	f.addToken("e", "edge", 25*lifecycle.Hour)
+	f.at(20*60).addToken("f", "edge", 25*lifecycle.Hour)
+	if !late() {
+		t.Error("a token that may not have reached the machine replaces the old one")
+	}
+	f.do(&command.RevokeToken{ID: tokenID("f")})
+	enrol := f.Command(&command.EnrolConsumer{Consumer: "edge", Spent: hashOf("secret"), TokenID: tokenID("g"), TokenHash: hashOf("g"), ExpiresAt: f.Clock().At().Add(25 * lifecycle.Hour)})
+	enrol.Header.Actor = "edge"
+	if o, err := f.Propose(t.Context(), enrol); err != nil || !o.OK() {
+		t.Fatalf("enrol: %+v, %v", o, err)
+	}
+	if late() {
+		t.Error("the enrolment does not replace the old token")
+	}
+}
+
 func TestNoEventForReplacedCertificate(t *testing.T) {
 	const lifetime = 20 * lifecycle.Day
 	f := newFleet(t)

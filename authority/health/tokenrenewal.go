@@ -74,9 +74,9 @@ type tokenUse struct {
 }
 
 func (u *tokenUse) shows(t *lifecycle.Token) (bool, error) {
-	createdByItsUser := t.Created.By == t.Principal && t.Source.Kind() == lifecycle.FromToken
-	enrolled := u.view.Consumer(t.Principal) != nil
-	if createdByItsUser || enrolled {
+	withItsToken := t.Source.Kind() == lifecycle.FromToken
+	byEnrolment := u.view.Consumer(t.Principal) != nil
+	if t.Created.By == t.Principal && (withItsToken || byEnrolment) {
 		return true, nil
 	}
 	if u.certifies[t.Principal] == nil {
