@@ -31,7 +31,7 @@ type RenewalQuery struct {
 	Keys         func(lifecycle.KeyID) bool // selects the keys for confirmations and their own certificates; nil = none
 
 	// maxPerFailingCA bounds the certificates of a failing CA that are read although they expire after
-	// Until. 0 = no bound.
+	// Until. Replaced ones do not count, so that they cannot hide the others. 0 = no bound.
 	maxPerFailingCA int
 }
 
@@ -135,13 +135,16 @@ func (s *renewalSearch) failsInTime(ca *lifecycle.CACert) bool {
 }
 
 func (s *renewalSearch) addStored(ctx context.Context) error {
-	seen := map[lifecycle.Serial]bool{}
+	seen, replaced := map[lifecycle.Serial]bool{}, map[lifecycle.Serial]bool{}
 	check := func(cert *lifecycle.Certificate) error {
 		if cert == nil || seen[cert.Serial] { // nil if it was archived after the scan
 			return nil
 		}
 		seen[cert.Serial] = true
 		r, err := s.validity.RenewalOf(cert)
+		if r.Replaced {
+			replaced[cert.Serial] = true
+		}
 		if err == nil {
 			s.addCertificate(cert, cert.Serial.String(), r, false)
 		}
@@ -181,6 +184,9 @@ func (s *renewalSearch) addStored(ctx context.Context) error {
 			}
 			if err := check(cert); err != nil {
 				return err
+			}
+			if replaced[cert.Serial] {
+				read--
 			}
 		}
 	}

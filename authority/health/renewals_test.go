@@ -382,6 +382,24 @@ func TestGracePeriod(t *testing.T) {
 	f.wantStatus("certificates_ending", "")
 }
 
+func TestStatusFindsAReplicaBehindManyReplacedCertificates(t *testing.T) {
+	const replaced = 1001 // more than status reads of a failing CA
+	f := newFleet(t)
+	by := func(node int) func(*command.IssueItem) {
+		return func(it *command.IssueItem) { it.Issuer, it.KID = "corp", f.pki.Corp[node].KID }
+	}
+	for i := range replaced {
+		f.issue(fmt.Sprint("a-old", i), by(1), named(fmt.Sprintf("h%d.test", i)), lasting(5*lifecycle.Hour))
+	}
+	f.at(1).issue("b-stopped", by(1), lasting(5*lifecycle.Hour))
+	f.issue("o-replica", by(0), lasting(5*lifecycle.Hour))
+	f.at(2).pki.Revoke(lifecycle.Serial(f.pki.Corp[1].Cert.SerialNumber.Bytes()), lifecycle.Superseded)
+	for i := range replaced {
+		f.issue(fmt.Sprint("a-new", i), by(0), named(fmt.Sprintf("h%d.test", i)), lasting(5*lifecycle.Hour))
+	}
+	f.wantStatus("", "certificates_late")
+}
+
 func TestVaultAgentRenewsLate(t *testing.T) {
 	f := newFleet(t)
 	byVault := func(it *command.IssueItem) {
