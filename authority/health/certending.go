@@ -18,7 +18,7 @@ const (
 // Endings are the late certificates that status reports.
 type Endings struct {
 	unserved certificateNames // no other certificate has their names
-	others   certificateNames // a replica has their names, or their series of renewals is only derived
+	others   certificateNames // a replica has their names, their series of renewals is only derived, or their SSH CA fails
 	expired  certificateNames
 }
 
@@ -66,7 +66,7 @@ func (c Cluster) Endings(ctx context.Context) (found Endings, rows int, err erro
 		switch {
 		case !covered && cert.NotAfter <= until && cert.Late(c.Now):
 			found.unserved.add(r.Name)
-		case covered || r.Deadline == nil: // the issuer's problems report the others
+		case covered || r.Deadline == nil || cert.SSH(): // an X.509 issuer's problems report the others
 			found.others.add(r.Name)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
@@ -423,6 +425,42 @@ func TestSSHLoginNeedsNoRenewal(t *testing.T) {
 			t.Errorf("%v: %+v, %v", cert.Names(), got, err)
 		}
 	}
+}
+
+// No issuer's problem reports the certificates of an SSH CA.
+func TestStatusReportsHostCertificateOfARevokedSSHCA(t *testing.T) {
+	f := newFleet(t)
+	f.planKey("hosts", func(c *command.CreateKey) {
+		c.Purpose, c.Policy = lifecycle.ForSSH, lifecycle.DefaultPolicy(lifecycle.ForSSH, lifecycle.ES256)
+	})
+	f.bind("hosts", 1, 0, 1, 2)
+	f.do(&command.ActivateVersion{Key: "hosts", Version: 1})
+	signer, err := ssh.NewSignerFromKey(pkitest.Key(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	now, ca := f.Clock().At(), f.View().Instances("hosts", 1)[0]
+	serial := lifecycle.NewSerial(now, [13]byte{12: 1})
+	cert := &ssh.Certificate{Key: signer.PublicKey(), Serial: serial.SSH(), CertType: ssh.HostCert, KeyId: "app", ValidPrincipals: []string{"web.test"},
+		ValidAfter: uint64(now / 1000), ValidBefore: uint64(now.Add(8*lifecycle.Hour) / 1000)}
+	if err := cert.SignCert(rand.Reader, signer); err != nil {
+		t.Fatal(err)
+	}
+	facts, err := lifecycle.ReadSSHCertificate(cert.Marshal())
+	if err != nil {
+		t.Fatal(err)
+	}
+	item := command.IssueItem{Serial: serial, Issuer: "hosts", Version: 1, KID: ca.KID, Profile: lifecycle.ProfileSSHHost, ProfileHash: hashOf("host"),
+		TBSHash: hashOf(string(facts.TBS)), SPKIHash: hashOf(string(facts.Key)), Hosts: cert.ValidPrincipals,
+		NotBefore: facts.NotBefore, NotAfter: facts.NotAfter, DeadlineAt: now.Add(lifecycle.Minute), Requester: "app"}
+	f.do(&command.IssueIntents{Node: ca.Node, Items: []command.IssueItem{item}},
+		&command.RecordIssued{Node: ca.Node, Items: []command.IssuedItem{{Serial: serial, DER: cert.Marshal()}}})
+	f.labels[serial] = "host"
+	f.want("host")
+	f.wantStatus("", "")
+	f.do(&command.Revoke{Key: "hosts", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
+	f.want("host!")
+	f.wantStatus("", "certificates_late")
 }
 
 func TestTokenRenewals(t *testing.T) {
