@@ -61,6 +61,29 @@ func (v *Validity) RenewalObstacle(cert *lifecycle.Certificate) string {
 	return fmt.Sprintf("the chain of issuer %s is valid only until %s, so a new certificate would not last longer", cert.Issuer, last)
 }
 
+// limitingCA returns the highest certificate with which the issuer's longest chain expires. It returns
+// nil if the cluster renews that one.
+func (v *Validity) limitingCA(issuer lifecycle.KeyID) (limit *report.CAExpiry) {
+	view := v.cluster.View
+	var last lifecycle.Instant
+	for _, ca := range v.issuingCAs(issuer) {
+		end := report.ChainEnd(view, ca)
+		if end <= last {
+			continue
+		}
+		last, limit = end, nil
+		for _, above := range view.CAChain(ca) {
+			for _, e := range report.CurrentExpiries(view, above, v.cluster.Now) {
+				isHigher := limit == nil || limit.CA != above || e.Part != report.OwnCertificate
+				if e.Due == end && isCurrentCertificate(e) && isHigher {
+					limit = &e
+				}
+			}
+		}
+	}
+	return limit
+}
+
 // issuingCAs returns the key pairs with which an issuer signs new certificates. An SSH CA has none.
 func (v *Validity) issuingCAs(issuer lifecycle.KeyID) (cas []*lifecycle.CACert) {
 	for _, ca := range v.cluster.View.CACerts(issuer) {

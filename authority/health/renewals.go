@@ -45,6 +45,7 @@ type Renewal struct {
 	Certificate *lifecycle.Certificate
 	Deadline    *Deadline
 	Imported    bool
+	WaitsForCA  bool // a new one would not last longer, so Action is that of a CA in its chain
 }
 
 // A RenewalList is the result of Cluster.Renewals.
@@ -64,7 +65,7 @@ type RenewalList struct {
 // With an error, it returns what it has read.
 func (c Cluster) Renewals(ctx context.Context, q RenewalQuery) (RenewalList, error) {
 	q.Until = cmp.Or(q.Until, math.MaxInt64)
-	s := &renewalSearch{Cluster: c, query: q, validity: c.Validity()}
+	s := &renewalSearch{Cluster: c, query: q, validity: c.Validity(), limits: map[lifecycle.KeyID]*report.CAExpiry{}}
 	var caErr, tokenErr, certErr error
 	if q.CAs {
 		var all []report.Renewal
@@ -102,6 +103,8 @@ type renewalSearch struct {
 	query    RenewalQuery
 	validity *Validity
 	list     RenewalList
+
+	limits map[lifecycle.KeyID]*report.CAExpiry // the results of Validity.limitingCA
 }
 
 func (s *renewalSearch) add(r Renewal) (added bool) {
@@ -304,13 +307,30 @@ func (s *renewalSearch) addCertificate(cert *lifecycle.Certificate, serial strin
 	}
 	row := report.Renewal{Due: s.validity.End(cert), Kind: report.RenewCertificate, Name: cmp.Or(FirstName(cert), serial), ID: serial,
 		Owner: cmp.Or(string(cert.Person), cert.Requester), Action: "renew it with issuer " + string(cert.Issuer), LateAt: r.LateAt}
+	ca := s.caToRenewFirst(cert)
+	if ca != nil {
+		row.Action = fmt.Sprintf("first renew the %s of issuer %s, because a new certificate would not last longer: %s", ca.Kind, ca.Name, ca.Action)
+	}
 	if s.Now > cert.NotAfter {
 		row.Action += fmt.Sprintf("; if it is no longer needed, wait until %s, or %s", cert.NotAfter.Add(expiredListed), dismissExpired)
 	}
-	added := s.add(Renewal{Renewal: row, Late: r.Late, Certificate: cert, Deadline: s.validity.Deadline(cert), Imported: imported})
+	added := s.add(Renewal{Renewal: row, Late: r.Late, Certificate: cert, Deadline: s.validity.Deadline(cert), Imported: imported, WaitsForCA: ca != nil})
 	if added {
 		s.warn(doubt(r.Warning()))
 	}
+}
+
+// caToRenewFirst returns the renewal of a CA without which that of cert does not help, or nil.
+func (s *renewalSearch) caToRenewFirst(cert *lifecycle.Certificate) *report.CAExpiry {
+	limit, ok := s.limits[cert.Issuer]
+	if !ok {
+		limit = s.validity.limitingCA(cert.Issuer)
+		s.limits[cert.Issuer] = limit
+	}
+	if limit == nil || limit.Due > s.validity.End(cert) || s.validity.RenewalObstacle(cert) == "" {
+		return nil
+	}
+	return limit
 }
 
 // dismissExpired is the way to remove an expired certificate from the list, because it cannot be revoked.

@@ -374,6 +374,20 @@ func TestExpiredCertificateOfASeries(t *testing.T) {
 	})
 }
 
+func TestActionPointsToTheCAWhileNoLongerCertificateIsPossible(t *testing.T) {
+	f := newFleet(t)
+	o, byTLS := f.underShortChain()
+	f.issue("a1", byTLS)
+	action := func() string { return f.renewals(health.RenewalQuery{Certificates: true}).Items[0].Action }
+	if got := action(); !strings.HasPrefix(got, "first renew the root of issuer tls") || !strings.Contains(got, "CN=a0") {
+		t.Errorf("with the short chain: %s", got)
+	}
+	o.certify("b", 3000, 1825)
+	if got := action(); got != "renew it with issuer tls" {
+		t.Errorf("with a longer chain: %s", got)
+	}
+}
+
 func TestGracePeriod(t *testing.T) {
 	f := newFleet(t)
 	old := f.issue("a1")

@@ -143,6 +143,7 @@ func (c *collector) renewalItem(r health.Renewal) Item {
 		item.Name, item.Owners, item.lateAt = CertificateName(cert, r.ID), CertificateOwners(c.View, cert), r.LateAt
 		switch {
 		case c.Now > cert.NotAfter: // the action says how to dismiss it
+		case r.WaitsForCA: // the action is that of the CA
 		case cert.SSH() || cert.Account != "" || command.IsVaultRequestID(cert.RequestID): // its holder has to request a new one
 			item.Next = "chancery cert show " + r.ID
 		default:
