@@ -270,7 +270,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "cert.list", object: "?issuer=$t-ca", shows: "$serial", want: only(anyRole | sessions)},
 		{name: "cert.renewal", object: "$serial", want: only(allUsers)},
 		{name: "cert.show", object: "$serial", want: only(anyRole | sessions)},
-		{name: "report.renewals", want: only(anyRole)},
+		{name: "report.renewals", want: only(anyRole | sessions)},
 		{name: "report.certificates", want: only(anyRole | sessions)},
 		{name: "consumer.list", shows: "$t-app", want: only(keyManagers | asOtherTenant | asApprover | asAuditor | sessions)},
 		{name: "consumer.show", object: "$t-app", want: only(keyManagers | asOtherTenant | asApprover | asAuditor | sessions)},
