@@ -43,6 +43,7 @@ type listSlot struct {
 // earlier ones, so an entry is omitted if a later, permanent one of the same severity lasts as long.
 type revocationList struct {
 	epoch, logSize uint64
+	lasting        bool                // CertTally.Lasting, on which the expiry of the entries depends
 	revokedIndex   uint64              // the last change that it includes; 0 if it was not read yet
 	entries        []listedCertificate // newest first; replaced, never modified
 
@@ -86,8 +87,9 @@ func (lists *RevocationLists) read(c Cluster, kid string, whyUntestable func([]b
 	defer slot.mu.Unlock()
 	position, tally := c.View.Position(), c.View.CertTally(kid)
 	list := slot.list
-	if list.epoch != position.Epoch { // a recovery may have lost entries, and reuses their indexes
-		list = revocationList{epoch: position.Epoch}
+	recovered := list.epoch != position.Epoch // a recovery may have lost entries, and reuses their indexes
+	if recovered || list.lasting != tally.Lasting {
+		list = revocationList{epoch: position.Epoch, lasting: tally.Lasting}
 	}
 	if tally.RevokedIndex > list.revokedIndex {
 		reader := listReader{view: c.View, tally: tally, now: min(c.Now, c.View.Clock()), whyUntestable: whyUntestable, list: list}
@@ -165,10 +167,10 @@ func (r *listReader) readChanges(tracked []lifecycle.Serial, untracked []lifecyc
 }
 
 func (r *listReader) readAll() error {
-	r.list = revocationList{epoch: r.list.epoch}
+	r.list = revocationList{epoch: r.list.epoch, lasting: r.list.lasting}
 	var tracked []lifecycle.Serial
 	_, err := r.view.EachRevoked(r.tally.KID, func(e state.RevokedEntry) bool {
-		if r.now <= e.NotAfter || r.tally.Lasting {
+		if r.now <= max(e.NotAfter, r.banMattersUntil()) || r.tally.Lasting {
 			tracked = append(tracked, e.Serial)
 		}
 		return true
@@ -230,8 +232,20 @@ func (r *listReader) addCertificate(row *lifecycle.Certificate) (err error) {
 }
 
 func (r *listReader) add(serial lifecycle.RawSerial, revocation *lifecycle.CertRevocation, until lifecycle.Instant) {
+	if revocation.Reason.IsCompromise() {
+		until = max(until, r.banMattersUntil())
+	}
 	r.list.entries = append(r.list.entries, listedCertificate{serial: serial, index: revocation.ListedIndex(), at: revocation.At, until: until,
 		held: revocation.Reason == lifecycle.CertificateHold, compromise: revocation.Reason.IsCompromise()})
+}
+
+// banMattersUntil returns the last expiry of an SSH CA's unstored certificates, or 0. The compromise of an
+// SSH certificate bans its key, and only that ban revokes the unstored certificates for the same key.
+func (r *listReader) banMattersUntil() lifecycle.Instant {
+	if r.tally.UnstoredUntil == 0 || r.view.SSHKeyOf(r.tally.KID) == nil {
+		return 0
+	}
+	return r.tally.UnstoredUntil
 }
 
 func (r *listReader) needsClassifying(until lifecycle.Instant) bool {

@@ -244,6 +244,15 @@ func TestStillAcceptingSSHCertificate(t *testing.T) {
 	e.want(health.TrustRevoked, overdue)
 	loadKRL()
 	e.want(health.TrustLoaded, quiet)
+
+	// The ban of a leaked key also revokes its unstored certificates, which outlast the reported one.
+	now := e.Clock().At()
+	e.doAsSystem(&command.ReserveUnstored{Node: w.View().Instances("hosts", 1)[0].Node, KID: e.kid, Until: now.Add(2 * lifecycle.Hour)})
+	e.revokeUntracked(lifecycle.KeyCompromise, now.Add(lifecycle.Minute))
+	e.pass(time.Hour)
+	e.want(health.TrustRevoked, overdue)
+	e.pass(2 * time.Hour)
+	e.want(health.TrustOutdated, quiet)
 }
 
 // The root revokes the cross-certificate of another root, whose consumers it does not concern otherwise.
