@@ -15,7 +15,7 @@ function renewal(c) {
 }
 
 // certificateTabs maps the parameter f of the address to a state of the API.
-const certificateTabs = new Map([['', 'current'], ['late', 'late'], ['revoked', 'revoked'], ['ended', 'expired']]);
+const certificateTabs = new Map([['', 'current'], ['late', 'late'], ['good', 'good'], ['revoked', 'revoked'], ['ended', 'expired']]);
 
 // firstDay returns the day before which the calendar has nothing in this state. Starting there spares
 // the node a search through all the certificates that were already replaced.

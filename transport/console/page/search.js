@@ -40,12 +40,12 @@ async function lookUp(text) {
 async function searchPage(_, q) {
   const text = (q.get('q') || '').trim();
   if (!text) return [title('Search'), lead('Enter a name, a serial number or a key ID in the box above.')];
-  const byName = 'certificates?state=current&subject=' + address('*' + text + '*');
+  const byName = 'certificates?state=good&subject=' + address('*' + text + '*');
   const [{ hits, sources }, certificates] = await Promise.all([lookUp(text), readPage(byName, new URLSearchParams())]);
   const all = [...hits.slice(0, most), ...(certificates?.items || []).map(c => [certificateName(c), 'certificate', 'certificates/' + c.serial])];
   return [title('Results for “', text, '”'), notices(...sources, certificates, certificates?.next && { warnings: ['more certificates may match'] }),
     h('div', { class: 'after' }, table(['Name', 'Type'], all.map(([name, type, to]) => [a(to, b(name)), type]), 'Nothing found.')), rest(hits.length),
-    h('p', { class: 'after' }, 'Only current certificates are searched by name. ', a('certificates?q=' + address(text), 'More certificates'))];
+    h('p', { class: 'after' }, 'Revoked and expired certificates are not searched by name. ', a('certificates?f=good&q=' + address(text), 'More certificates'))];
 }
 
 let suggestions = { text: '', hits: [] }, pick = 0;
