@@ -169,10 +169,12 @@ func (c *call) showConsumer() (any, error) {
 		return nil, err
 	}
 	c.w.Header()["Etag"] = []string{wire.ETag(con.Rev)}
-	w, err := c.consumerView(con, c.stillAccepting(), true)
+	accepting := c.stillAccepting()
+	w, err := c.consumerView(con, accepting, true)
 	if err != nil {
 		return nil, err
 	}
+	w.Warnings = accepting.Uncounted([]*lifecycle.Consumer{con})
 	w.Position, w.AsOf = new(transport.Position(c.snap.Position())), wire.AsTime(c.snap.AsOf)
 	return w, nil
 }

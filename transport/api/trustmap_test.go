@@ -125,6 +125,9 @@ func TestViewsHideTheTrustOfOtherTeamsKeys(t *testing.T) {
 	c.revoke(c.pki.IssueClient(1, "a.test"))
 	for as, want := range map[string]wire.TrustState{"admin": wire.TrustRevoked, "edge": wire.TrustRevoked, "signer": wire.TrustUnknown} {
 		shown := get[wire.ConsumerView](t, c.ask(as, "GET", wire.Path(wire.PathConsumer, "edge"), nil))
+		if !strings.Contains(strings.Join(shown.Warnings, "\n"), "not registered") {
+			t.Errorf("%s is not told what the result omits: %q", as, shown.Warnings)
+		}
 		for _, got := range []wire.TrustState{shown.Trust, shown.Keys[0].Trust, shown.Keys[0].Instances[0].Trust, c.trustNodes(as)["corp"].Verifiers[0].State} {
 			if got != want {
 				t.Errorf("%s reads %q, want %q: %+v", as, got, want, shown)

@@ -94,6 +94,8 @@ type ConsumerView struct {
 	Trust            TrustState `json:"trust,omitempty"`
 	TrustDetail      string     `json:"trust_detail,omitempty"` // the cause, in one sentence
 	TrustingMachines int        `json:"trusting_machines"`      // how many machines accept something that is revoked
+
+	Warnings []string `json:"warnings,omitempty"` // show only: what Trust does not cover
 }
 
 // Waiver lets one version pass one gate without a consumer's confirmation.

@@ -46,7 +46,7 @@ func newCmdConsumerShow() *cmdutil.Command {
 		Summary:  "show a registered verifier and the public keys that it has loaded",
 		Examples: []string{"chancery consumer show eu"},
 		Complete: []cmdutil.Completer{consumerNames},
-		Run:      cmdutil.ShowAction((*client.Client).Consumer, consumerView),
+		Run:      showConsumer,
 	}
 }
 
@@ -291,6 +291,15 @@ func trustWithDetail(state wire.TrustState, detail string) string {
 		return string(state)
 	}
 	return fmt.Sprintf("%s (%s)", state, detail)
+}
+
+func showConsumer(s *cmdutil.Session) error {
+	found, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Consumer, s.Arg(0)))
+	if err != nil {
+		return err
+	}
+	defer s.Warn(found.Warnings)
+	return s.Print(consumerView(found))
 }
 
 func consumerView(x *wire.ConsumerView) output.View {
