@@ -73,6 +73,9 @@ func (c Cluster) Endings(ctx context.Context) (found Endings, rows int, err erro
 	return found, late.Rows, nil
 }
 
+// Expired returns the number of late certificates that have expired.
+func (e Endings) Expired() int { return e.expired.count }
+
 func (p *problems) endings() (Endings, error) {
 	if p.Endings != nil {
 		return p.Endings()

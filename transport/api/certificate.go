@@ -338,7 +338,19 @@ func (c *call) listCertificates() (any, error) {
 		list.Warnings = append(list.Warnings, health.Cluster{View: c.snap.View, Now: c.now()}.LostRecordWarnings(q.Issuer)...)
 	}
 	list.Warnings = append(list.Warnings, c.deletedCertificateWarnings(q)...)
+	if onlyLate {
+		list.Warnings = append(list.Warnings, c.expiredLateWarnings()...)
+	}
 	return list, err
+}
+
+// expiredLateWarnings points to the late certificates that the filter omits, because its users renew or
+// revoke what it lists, and an expired certificate allows neither.
+func (c *call) expiredLateWarnings() []string {
+	if found, err := c.endingCertificates(c.r.Context()); err == nil && found.Expired() == 0 {
+		return nil
+	}
+	return []string{"late certificates that have already expired are not listed: chancery report renewals"}
 }
 
 // certificatesOf returns the certificates with the requested serial numbers, in the requested

@@ -176,4 +176,8 @@ func stopClient(t *testing.T, slack *slackServer, name string, wantNotice time.D
 	if len(c.renewalFindings()) == 0 {
 		t.Error("status is silent a day after the certificate has expired")
 	}
+	late := get[wire.List[wire.Certificate]](c, wire.PathCertificates+"?state="+wire.CertificateLate)
+	if !strings.Contains(strings.Join(late.Warnings, "\n"), "already expired") {
+		t.Errorf("the list of late certificates does not say that it omits the expired one: %+v", late)
+	}
 }
