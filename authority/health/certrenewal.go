@@ -56,7 +56,8 @@ func (v *Validity) RenewalOf(cert *lifecycle.Certificate) (CertificateRenewal, e
 	}
 	if s.successor != nil {
 		r := CertificateRenewal{Replaced: true, Successor: &s.successor.Serial}
-		if s.doubt == doubtArchive && cert.IsLive(v.cluster.Now) {
+		mayBeInUse := s.doubt == doubtArchive || s.doubt == doubtRepeated
+		if mayBeInUse && cert.IsLive(v.cluster.Now) {
 			r.doubt = s.doubt
 		}
 		return r, v.Err()

@@ -245,6 +245,7 @@ func TestReplicasWithOneToken(t *testing.T) {
 	f.issue("a1")
 	f.issue("a1-replica")
 	f.want("a1-replica")
+	f.wantWarning("two machines may use them")
 	f.at(67).issue("a2")
 	f.want("a1-replica a2")
 	f.issue("a2-replica")
@@ -253,6 +254,15 @@ func TestReplicasWithOneToken(t *testing.T) {
 	f.wantWarning("cannot be told apart")
 	f.at(201).issue("a4")
 	f.want("a2-replica! a4")
+}
+
+func TestRecordedRenewalsHideNoReplica(t *testing.T) {
+	const lifetime, minutesPerDay = 10 * lifecycle.Day, 24 * 60
+	f := newFleet(t)
+	f.issue("a1", lasting(lifetime))
+	replica := f.issue("a1-replica", lasting(lifetime))
+	f.at(7*minutesPerDay).issue("a2-replica", lasting(lifetime), func(it *command.IssueItem) { it.Replaces = &replica })
+	f.at(8 * minutesPerDay).want("a1! a2-replica")
 }
 
 func TestEarlyRenewalsWithOneToken(t *testing.T) {

@@ -22,6 +22,8 @@ type doubt string
 const (
 	doubtReplicas doubt = "machines that request the same names with one credential cannot be told apart, so the one that has stopped renewing " +
 		"may hold another certificate for these names: give each machine its own token"
+	doubtRepeated doubt = "a certificate counts as replaced because its credential requested the same names again soon afterwards, " +
+		"although two machines may use them: give each machine its own token"
 	doubtTooMany doubt = "too many certificates have the same name to compare them all, so some count as not replaced although they may be: " +
 		"give each machine a name of its own, or renew with chancery cert renew"
 	doubtArchive doubt = "older archived certificates were not read, so among machines that share a name and a credential, " +

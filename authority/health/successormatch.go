@@ -144,7 +144,7 @@ func (m *matcher) strongestFirst() []evidence {
 	return []evidence{
 		{key: func(c *member) string { return string(c.SPKIHash) }, periods: anyTime},
 		{key: func(c *member) string { return c.Account }, applies: func(old *member) bool { return old.Account != "" }, periods: anyTime},
-		{key: func(c *member) string { return string(c.credential) }, periods: byLikelihood, weak: true},
+		{key: func(c *member) string { return string(c.credential) }, accepts: isNoKnownReplica, periods: byLikelihood, weak: true},
 		// The credential was rotated, or was a login.
 		{applies: m.lostCredential, accepts: m.followsLostCredential, periods: byLikelihood, weak: true},
 		// An ACME client needs a new account to move to another issuer.
@@ -156,6 +156,15 @@ func (m *matcher) strongestFirst() []evidence {
 		{applies: func(old *member) bool { return m.now > old.NotAfter }, accepts: func(_, next *member) bool { return next.State == lifecycle.CertRevoked },
 			periods: []period{afterwards}, anyRequester: true},
 	}
+}
+
+// mayBeReplica reports whether next was issued so soon after old that it may be another machine's.
+func mayBeReplica(old, next *member) bool { return next.issued < old.after(1, 4) }
+
+// isNoKnownReplica rejects a possible replica whose client records its renewals. Such a client would have
+// recorded the renewal of old, and its own renewals could never show that old has stopped.
+func isNoKnownReplica(old, next *member) bool {
+	return !mayBeReplica(old, next) || next.ReplacedBy == nil
 }
 
 func hasBrokenChain(old *member) bool { return old.deadline != nil && old.deadline.Cause != CAExpired }
@@ -268,6 +277,9 @@ func (m *matcher) findSuccessor(e evidence, old *member, in *candidates, during 
 		}
 		if next := in.members[i]; m.canReplace(old, next) && (e.accepts == nil || e.accepts(old, next)) && m.survivesOmissions(e, old, next) {
 			old.successor, next.predecessor = next, old
+			if e.weak && mayBeReplica(old, next) {
+				old.doubt = doubtRepeated
+			}
 			in.remove(i)
 			return
 		}

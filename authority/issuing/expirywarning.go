@@ -28,7 +28,7 @@ func expiryWarning(v *state.View, now lifecycle.Instant) (*command.WarnExpiring,
 		if err != nil {
 			return nil, err
 		}
-		if !renewal.Replaced {
+		if !renewal.Replaced || renewal.Warning() != "" { // the event cannot be made up for later
 			w.Serials = append(w.Serials, cert.Serial)
 		}
 	}

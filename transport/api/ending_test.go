@@ -76,7 +76,7 @@ func TestViewsAgreeOnReplacement(t *testing.T) {
 	if got := report("?state=late"); len(got) != 2 || !got[0].Late {
 		t.Errorf("late renewals after the CA's revocation = %+v", got)
 	}
-	refused(t, c.ask("admin", "GET", wire.PathRenewalReport+"?state=good", nil), wire.Invalid)
+	_ = refused(t, c.ask("admin", "GET", wire.PathRenewalReport+"?state=good", nil), wire.Invalid)
 }
 
 // A replaced certificate is still valid, so its key is still in use.
