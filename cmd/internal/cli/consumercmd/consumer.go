@@ -257,7 +257,7 @@ func listConsumers(s *cmdutil.Session) error {
 	for _, x := range l.Items {
 		v.Names = append(v.Names, x.Name)
 		for _, k := range x.Keys {
-			v.Rows = append(v.Rows, []string{x.Name, string(x.Class), x.Owner, k.Key, fmt.Sprint(k.Confirmed), fmt.Sprint(k.Expect), consumerState(&x, &k), output.Time(k.LastSeenAt), trustText(k.Trust)})
+			v.Rows = append(v.Rows, []string{x.Name, string(x.Class), x.Owner, k.Key, fmt.Sprint(k.Confirmed), fmt.Sprint(k.Expect), consumerState(&x, &k, s.IsText()), output.Time(k.LastSeenAt), trustText(k.Trust)})
 		}
 	}
 	for _, x := range l.Shadow { // unregistered consumers: they have only an address, which no command accepts
@@ -266,11 +266,16 @@ func listConsumers(s *cmdutil.Session) error {
 	return s.PrintPage(v, l.Next)
 }
 
-func consumerState(c *wire.ConsumerView, k *wire.ConsumerKey) string {
+// consumerState tells whether a consumer has the current public keys. People read "confirmed" as "safe",
+// so a terminal shows that word only if the consumer is also known to have the revocations.
+func consumerState(c *wire.ConsumerView, k *wire.ConsumerKey, terminal bool) string {
 	switch {
 	case c.RetiredAt != 0:
 		return "retired"
 	case k.Confirmed >= k.Expect && k.UnprovenAlgorithm == "" && k.FailedProbes == 0 && k.Trust != wire.TrustRevoked:
+		if terminal && k.Trust != wire.TrustLoaded && k.Trust != wire.TrustTested {
+			return "has the keys"
+		}
 		return "confirmed"
 	case k.Lapsed:
 		return "lapsed"
@@ -299,10 +304,20 @@ func showConsumer(s *cmdutil.Session) error {
 		return err
 	}
 	defer s.Warn(found.Warnings)
-	return s.Print(consumerView(found))
+	return s.Print(consumerView(found, s.IsText()))
 }
 
-func consumerView(x *wire.ConsumerView) output.View {
+// shortDigestLength is enough to tell the trust sets of a key apart.
+const shortDigestLength = 20
+
+func digestText(digest string, terminal bool) string {
+	if terminal && len(digest) > shortDigestLength {
+		return digest[:shortDigestLength] + "..."
+	}
+	return digest
+}
+
+func consumerView(x *wire.ConsumerView, terminal bool) output.View {
 	v := output.View{Value: x, Names: []string{x.Name}}
 	v.AddField("consumer", x.Name)
 	v.AddField("class", string(x.Class))
@@ -319,7 +334,7 @@ func consumerView(x *wire.ConsumerView) output.View {
 		v.AddField("retired", output.Time(x.RetiredAt)+" by "+string(x.RetiredBy))
 	}
 	for _, k := range x.Keys {
-		v.AddField("key "+k.Key, fmt.Sprintf("%s: %d of %d instances have %s", consumerState(x, &k), k.Confirmed, k.Expect, k.Digest))
+		v.AddField("key "+k.Key, fmt.Sprintf("%s: %d of %d instances have %s", consumerState(x, &k, terminal), k.Confirmed, k.Expect, digestText(k.Digest, terminal)))
 		if k.FailedProbes > 0 {
 			v.AddField("  failed probes", fmt.Sprintf("%d accepted a sample or are inconclusive", k.FailedProbes))
 		}
@@ -335,10 +350,14 @@ func consumerView(x *wire.ConsumerView) output.View {
 			if i.Weak {
 				state += ", known from its fetches only"
 			}
-			v.AddField("instance "+i.Instance, fmt.Sprintf("%s, %d kids, %d proven, %s", i.Digest, len(i.KIDs), len(i.Proven), state))
+			v.AddField("instance "+i.Instance, fmt.Sprintf("%s, %d kids, %d proven, %s", digestText(i.Digest, terminal), len(i.KIDs), len(i.Proven), state))
 			v.AddField("  probe", i.Probe)
 			if i.Trust != "" {
-				v.AddField("  trust", trustWithDetail(i.Trust, i.TrustDetail))
+				detail := i.TrustDetail
+				if terminal && i.Trust == x.Trust && strings.Contains(x.TrustDetail, detail) {
+					detail = "" // the last line has it
+				}
+				v.AddField("  trust", trustWithDetail(i.Trust, detail))
 			}
 		}
 	}

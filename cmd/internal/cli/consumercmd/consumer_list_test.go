@@ -39,3 +39,22 @@ func TestConsumerListShowsTrust(t *testing.T) {
 		}
 	}
 }
+
+func TestTerminalSaysConfirmedOnlyIfTrustIsKnown(t *testing.T) {
+	const detail = "it reports no revocation list"
+	digest := "sha256:" + strings.Repeat("a", 64)
+	for trust, want := range map[wire.TrustState]string{
+		wire.TrustTested: "confirmed", wire.TrustLoaded: "confirmed", wire.TrustRevoked: "behind",
+		wire.TrustOutdated: "has the keys", wire.TrustUnknown: "has the keys", "": "has the keys",
+	} {
+		key := wire.ConsumerKey{Key: "corp", Digest: digest, Confirmed: 1, Expect: 1, LastSeenAt: 1, Trust: trust,
+			Instances: []wire.ConsumerInstance{{Instance: "web-1", Digest: digest, Trust: trust, TrustDetail: detail}}}
+		edge := wire.ConsumerView{Name: "edge", Keys: []wire.ConsumerKey{key}, Trust: trust, TrustDetail: detail}
+		for command, response := range map[string]any{"consumer list": wire.ConsumerList{Items: []wire.ConsumerView{edge}}, "consumer show edge": edge} {
+			got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) { clitest.Respond(w, response) }, command+" -o text").Stdout
+			if !strings.Contains(got, want) || strings.Contains(got, digest) || strings.Count(got, detail) > 1 {
+				t.Errorf("%s with trust %q: want %q, no full digest and no repeated detail in:\n%s", command, trust, want, got)
+			}
+		}
+	}
+}
