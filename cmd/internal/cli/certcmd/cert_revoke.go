@@ -20,6 +20,9 @@ func finishNaming(s *cmdutil.Session, sel selection, op *wire.Operation, err err
 	if err != nil || !op.Plan && !op.Has(wire.Committed) || op.Error != nil {
 		return operation.Finish(s, op, err, wire.Committed)
 	}
+	if s.IsText() && !op.Plan && !op.AwaitsCRL() && sel.hasSSH() {
+		operation.ReadVerifiers(s, op)
+	}
 	return operation.PrintAfterCRL(s, op, func(op *wire.Operation) output.View {
 		v := operation.Result(s, op)
 		sel.completeSummary(v.Summary, op)

@@ -1,6 +1,7 @@
 package certcmd
 
 import (
+	"slices"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
@@ -198,6 +199,10 @@ func revokeSSH(s *cmdutil.Session) error {
 	in.Issuer, in.Serials, in.Certificates = sel.fields()
 	op, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).RevokeCertificates, in), operation.WaitOptions(s, wire.Committed)...)
 	return finishNaming(s, sel, op, err)
+}
+
+func (sel selection) hasSSH() bool {
+	return len(sel.untrackedSSH) > 0 || slices.ContainsFunc(sel.rows, func(c *wire.Certificate) bool { return c.SSH != "" })
 }
 
 // addSSH looks up the record of a certificate by the serial number in its key ID.

@@ -3,6 +3,7 @@ package operation
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -60,6 +61,19 @@ func AwaitCRL(s *cmdutil.Session, op *wire.Operation) error {
 		op.Warnings = append(op.Warnings, "the change is committed, but is not on a CRL yet")
 	}
 	return nil
+}
+
+// ReadVerifiers adds to op who still accepts the certificates that it revoked. The response to the
+// revocation omits that, and AwaitCRL reads it only if there is a CRL to wait for.
+func ReadVerifiers(s *cmdutil.Session, op *wire.Operation) {
+	latest, err := s.Conn.Operation(s.Ctx, op.RequestID)
+	if err != nil {
+		op.Warnings = append(op.Warnings, fmt.Sprintf("cannot tell which verifiers still accept it (%v): chancery consumer list", err))
+		return
+	}
+	op.Confirmed, op.Verifiers, op.StillTrusting = latest.Confirmed, latest.Verifiers, latest.StillTrusting
+	op.Next = latest.Next
+	op.Warnings = cmdutil.MergeWarnings(op.Warnings, latest.Warnings)
 }
 
 // RunRevocation is RunFenced for the revocation of a key. If that revokes a CA certificate, it
