@@ -60,6 +60,8 @@ func heading(v *state.View) string { return line("Chancery cluster %s", v.Cluste
 func itemLines(item reminder.Item, now lifecycle.Instant) string {
 	text := line("Owner: %s", cmp.Or(strings.Join(item.Owners, ", "), "none"))
 	switch {
+	case item.Revoked && item.Deadline != 0:
+		text += line("Revoked: %s", item.Deadline)
 	case item.Deadline > now:
 		text += line("Deadline: %s", item.Deadline)
 	case item.Deadline != 0:

@@ -72,6 +72,7 @@ func (c *collector) leakedKeys() {
 				Name:     fmt.Sprintf("consumer %s, key %s", h.Consumer.Name, k.ID),
 				Owners:   Owners(c.View, k.ID, h.Consumer.Name),
 				Deadline: leaked.At,
+				Revoked:  true,
 				Next:     fmt.Sprintf("chancery report revocations --key %s --verifiers", k.ID),
 			})
 		}
@@ -141,14 +142,24 @@ func (c *collector) renewalItem(r health.Renewal) Item {
 	}
 	if cert := r.Certificate; cert != nil {
 		item.Name, item.Owners, item.lateAt = CertificateName(cert, r.ID), CertificateOwners(c.View, cert), r.LateAt
-		switch {
-		case c.Now > cert.NotAfter: // the action says how to dismiss it
-		case r.WaitsForCA: // the action is that of the CA
-		case cert.SSH() || cert.Account != "" || command.IsVaultRequestID(cert.RequestID): // its holder has to request a new one
-			item.Next = "chancery cert show " + r.ID
-		default:
-			item.Next = "chancery cert renew FILE --key-file KEY"
+		if !r.WaitsForCA { // otherwise the action is that of the CA
+			item.Next = certificateNext(cert, r.ID, c.Now)
 		}
 	}
 	return item
+}
+
+// certificateNext returns how to replace a late certificate.
+func certificateNext(cert *lifecycle.Certificate, serial string, now lifecycle.Instant) string {
+	const expired = "an expired certificate cannot be renewed, so %s; if it is no longer needed, see chancery report renewals"
+	hasOwnClient := cert.SSH() || cert.Account != "" || command.IsVaultRequestID(cert.RequestID)
+	switch {
+	case now > cert.NotAfter && hasOwnClient:
+		return fmt.Sprintf(expired, "its holder has to request a new one: chancery cert show "+serial)
+	case now > cert.NotAfter:
+		return fmt.Sprintf(expired, "issue a new one: chancery cert issue NAME --issuer "+string(cert.Issuer))
+	case hasOwnClient:
+		return "chancery cert show " + serial
+	}
+	return "chancery cert renew FILE --key-file KEY"
 }

@@ -10,6 +10,7 @@ func (c *collector) leakedCertificates() {
 			Name:     fmt.Sprintf("consumer %s, a compromised certificate of %s", h.Consumer.Name, h.CA),
 			Owners:   Owners(c.View, h.CA, h.Consumer.Name),
 			Deadline: h.RevokedAt,
+			Revoked:  true,
 			Next:     "chancery consumer show " + h.Consumer.Name,
 		})
 	}

@@ -32,6 +32,9 @@ func TestLeakedCertificateRemindsBothOwners(t *testing.T) {
 		if err != nil || got["consumer"].Count != want || got["ca"].Count != want || got["other"].Count != 0 {
 			t.Errorf("%s: %+v, %v, want %d items for the two owners", when, got, err, want)
 		}
+		if slices.ContainsFunc(got["ca"].First, func(item Item) bool { return !item.Revoked }) {
+			t.Errorf("%s: %+v shows the revocation as a deadline", when, got["ca"])
+		}
 	}
 	p.Revoke(p.Issue(0, "old.test").Serial(), lifecycle.Superseded)
 	l.Pass(t, time.Hour)

@@ -47,7 +47,7 @@ type Topic struct {
 
 // Topics are ordered by urgency.
 var Topics = []Topic{
-	{Kind: leakedKey, Title: "Verifiers that may still trust a leaked key", command: "chancery report revocations --verifiers", minGap: lifecycle.Minute},
+	{Kind: leakedKey, Title: "Verifiers that may still trust a compromised key or certificate", command: "chancery report revocations --verifiers", minGap: lifecycle.Minute},
 	{Kind: approval, Title: "Changes that await approval", command: "chancery proposal list", minGap: lifecycle.Minute},
 	{Kind: rotation, Title: "Overdue rotations", command: "chancery rotation list --state all", minGap: lifecycle.Hour},
 	{Kind: renewal(report.RenewRoot), Title: "Roots to renew", minGap: lifecycle.Hour},
@@ -104,6 +104,7 @@ type Item struct {
 	Name     string
 	Owners   []string
 	Deadline lifecycle.Instant // 0 = none
+	Revoked  bool              // Deadline is the time of a revocation that a verifier lacks
 	Next     string            // the command to run
 
 	lateAt lifecycle.Instant // when a certificate became late; 0 for other items

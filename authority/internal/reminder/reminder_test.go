@@ -1,6 +1,7 @@
 package reminder
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -24,5 +25,15 @@ func TestShortLivedCertificateDoesNotWaitForTheDailyMessage(t *testing.T) {
 		if waits != tc.waits || certificates.MayWait(hook, &s, last, last.At.Add(lifecycle.Day)) {
 			t.Errorf("%s: waits = %t", name, waits)
 		}
+	}
+}
+
+func TestExpiredCertificateIsIssuedAgain(t *testing.T) {
+	cert := &lifecycle.Certificate{Issuer: "corp", NotAfter: 1000}
+	if got := certificateNext(cert, "01", cert.NotAfter); !strings.HasPrefix(got, "chancery cert renew ") {
+		t.Errorf("before the expiry: %q", got)
+	}
+	if got := certificateNext(cert, "01", cert.NotAfter+1); !strings.Contains(got, "chancery cert issue NAME --issuer corp") {
+		t.Errorf("after the expiry: %q", got)
 	}
 }
