@@ -65,7 +65,7 @@ func runReportRenewals(s *cmdutil.Session) error {
 
 // renewalsForPeople puts the late rows first.
 func renewalsForPeople(s *cmdutil.Session, l wire.List[wire.DueRenewal]) output.View {
-	v := output.View{Value: l, Header: []string{"STATE", "DUE", "KIND", "NAME", "OWNER", "ACTION"}}
+	v := output.View{Value: l, Header: []string{"STATE", "DUE", "KIND", "NAME", "OWNER", "ACTION"}, Essential: []string{"OWNER"}}
 	add := func(state string, late bool) {
 		for _, r := range l.Items {
 			if r.Late == late {

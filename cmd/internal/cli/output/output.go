@@ -42,6 +42,9 @@ type View struct {
 	// Summary replaces Text and Rows in the text format.
 	Summary *Summary
 
+	// Essential lists the headings of columns that a narrow terminal omits in other tables, but not in this one.
+	Essential []string
+
 	// Splits lists the columns that hold two values, by heading. CSV has a column for each
 	// value, because spreadsheets read 3/3 and 1-12 as dates.
 	Splits map[string]Split

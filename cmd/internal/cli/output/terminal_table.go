@@ -48,6 +48,7 @@ type column struct {
 	width   int
 	// narrowest is the width that the column needs if its cells are wrapped.
 	narrowest int
+	essential bool // see View.Essential
 }
 
 func (t *Terminal) columns(v View) []*column {
@@ -59,6 +60,7 @@ func (t *Terminal) columns(v View) []*column {
 	now := t.now()
 	for i := range columns {
 		c := &column{heading: v.Header[i], cells: make([]string, len(v.Rows)), width: len(v.Header[i])}
+		c.essential = slices.Contains(v.Essential, c.heading)
 		c.narrowest = max(c.width, minWrapWidth)
 		for j, row := range v.Rows {
 			if i >= len(row) {
@@ -117,7 +119,7 @@ func (t *Terminal) fit(columns []*column) layout {
 		}
 	}
 	for _, heading := range optionalHeadings {
-		i := slices.IndexFunc(l.columns, func(c *column) bool { return c.heading == heading })
+		i := slices.IndexFunc(l.columns, func(c *column) bool { return c.heading == heading && !c.essential })
 		if i > 0 && exceeds(readableWidth) {
 			l.columns = slices.Delete(l.columns, i, i+1)
 			l.hidden = append(l.hidden, heading)
