@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -204,5 +205,16 @@ func TestCertificateIsLateOnlyNearTheEndOfItsChain(t *testing.T) {
 		if r, err := o.validity().RenewalOf(cert); err != nil || r.Late != want {
 			t.Errorf("at %s: %+v, %v; want late: %t", o.Clock().At(), r, err, want)
 		}
+	}
+}
+
+func TestOutsideRootHintNamesTheIssuer(t *testing.T) {
+	w := newWorld(t)
+	newOutsideChain(w).certify("a", 10, 1825)
+	hasHint := func(f health.Finding) bool {
+		return strings.Contains(f.Hint, "followed by the new root: chancery issuer import tls --file FILE")
+	}
+	if found := w.findings("chain_expiring"); !slices.ContainsFunc(found, hasHint) {
+		t.Errorf("no finding says how to import the re-signed root: %+v", found)
 	}
 }

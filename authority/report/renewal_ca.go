@@ -249,7 +249,11 @@ func outsideExpiries(v *state.View, ca *lifecycle.CACert) (all []CAExpiry) {
 		if cert.isRoot {
 			e.Part = OutsideRoot
 			e.Kind = RenewRoot
-			e.Action = fmt.Sprintf("%s is outside the cluster; %s", subject, hint.ExtendRoot)
+			next := hint.ExtendOutsideRoot(ca.Issuer)
+			if v.CertifiedByCeremony(ca.Issuer) {
+				next = hint.ExtendRoot
+			}
+			e.Action = fmt.Sprintf("%s is outside the cluster; %s", subject, next)
 		}
 		all = append(all, e)
 	}

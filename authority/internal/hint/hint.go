@@ -83,6 +83,13 @@ const ReplaceRoot = `follow "Replace a root": docs/guides/ca-migration.md#replac
 // ExtendRoot is the alternative to ReplaceRoot that keeps the root's key.
 const ExtendRoot = `follow "Extend a root" to keep its key: docs/guides/ca-migration.md#extend-a-root`
 
+// ExtendOutsideRoot is ExtendRoot for the root above an external issuer. That issuer accepts a root only
+// together with its own certificate.
+func ExtendOutsideRoot(issuer lifecycle.KeyID) string {
+	return fmt.Sprintf("have it re-signed, and import the issuer's certificate followed by the new root: chancery issuer import %s --file FILE; "+
+		"see docs/guides/ca-migration.md#extend-an-external-root", issuer)
+}
+
 // UseNow implements signing.UseNow.
 func UseNow(key lifecycle.KeyID) string {
 	return fmt.Sprintf("if that is too late: chancery key rotate %s, then chancery key activate %s --early --comment TEXT", key, key)

@@ -46,8 +46,20 @@ func newCmdIssuerList() *cmdutil.Command {
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},
-		Run: cmdutil.ListAction((*client.Client).Issuers, output.View{Columns: 6, Header: []string{"NAME", "KIND", "PARENT", "CA CERTIFICATES", "ISSUED", "ON CRL", "ALG", "OWNER", "CUSTODY", "PROVENANCE", "HOLDERS", "CHAIN EXPIRES"}}, issuerCells),
+		Run: listIssuers,
 	}
+}
+
+func listIssuers(s *cmdutil.Session) error {
+	header := []string{"NAME", "KIND", "PARENT", "CA CERTIFICATES", "ISSUED", "ON CRL", "ALG", "OWNER", "CUSTODY", "PROVENANCE", "HOLDERS", "CHAIN EXPIRES"}
+	const columns = 6
+	if !s.IsText() {
+		return cmdutil.ListAction((*client.Client).Issuers, output.View{Columns: columns, Header: header}, issuerCells)(s)
+	}
+	// A terminal also gets the last column, the expiry.
+	shown := func(row []string) []string { return slices.Concat(row[:columns], row[len(row)-1:]) }
+	cells := func(is wire.Issuer) []string { return shown(issuerCells(is)) }
+	return cmdutil.ListAction((*client.Client).Issuers, output.View{Header: shown(header)}, cells)(s)
 }
 
 // holder returns the node that is to hold the root key.
@@ -259,7 +271,33 @@ func importCACert(s *cmdutil.Session) error {
 	}
 	in, level := wire.ImportCACert{Certificate: certs, Comment: s.String("comment")}, s.String("wait")
 	op, err := cmdutil.Call(s, cmdutil.WithName(s, (*client.Client).ImportCACert, in), operation.WaitOptions(s, level)...)
-	return operation.FinishIssuer(s, s.Arg(0), op, err, level)
+	amend := func(sum *output.Summary, op *wire.Operation) {
+		if s.IsText() && !op.Plan && op.Has(wire.Committed) {
+			sum.Warn(chainExpiryWarning(s))
+		}
+	}
+	return operation.FinishIssuerWith(s, amend, s.Arg(0), op, err, level)
+}
+
+// chainExpiryWarning returns "" unless a CA certificate of the issuer outlasts its chain.
+func chainExpiryWarning(s *cmdutil.Session) string {
+	is, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Issuer, s.Arg(0)))
+	if err != nil {
+		return fmt.Sprintf("cannot tell when its chain expires (%v): chancery issuer show %s", err, s.Arg(0))
+	}
+	var ends []wire.Time
+	for _, i := range is.Instances {
+		maySign := i.State == lifecycle.Active.String() || i.State == lifecycle.PreActivation.String()
+		if maySign && i.Revocation == nil && i.ChainNotAfter != 0 && i.ChainNotAfter < i.NotAfter {
+			ends = append(ends, i.ChainNotAfter)
+		}
+	}
+	if len(ends) == 0 {
+		return ""
+	}
+	end := slices.Min(ends)
+	return fmt.Sprintf("A CA above %s expires %s (%s), before the issuer's own certificate. Verifiers then reject every certificate below it: chancery report renewals",
+		is.Name, output.Relative(end.Time()), output.Time(end))
 }
 
 func newCmdIssuerAffected() *cmdutil.Command {
