@@ -307,6 +307,9 @@ func (s *renewalSearch) addCertificate(cert *lifecycle.Certificate, serial strin
 	}
 	row := report.Renewal{Due: s.validity.End(cert), Kind: report.RenewCertificate, Name: cmp.Or(FirstName(cert), serial), ID: serial,
 		Owner: cmp.Or(string(cert.Person), cert.Requester), Action: "renew it with issuer " + string(cert.Issuer), LateAt: r.LateAt}
+	if s.Now > cert.NotAfter { // too late for cert renew
+		row.Action = "issue a new one with issuer " + string(cert.Issuer)
+	}
 	ca := s.caToRenewFirst(cert)
 	if ca != nil {
 		row.Action = fmt.Sprintf("first renew the %s of issuer %s, because a new certificate would not last longer: %s", ca.Kind, ca.Name, ca.Action)

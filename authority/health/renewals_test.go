@@ -359,6 +359,9 @@ func TestExpiredCertificateOfASeries(t *testing.T) {
 		f.at(99).want("a2 b1")
 		f.at(168).want("a2!")
 		f.wantStatus("", "certificates_expired")
+		if action := f.renewals(health.RenewalQuery{Certificates: true}).Items[0].Action; !strings.HasPrefix(action, "issue a new one") {
+			t.Errorf("the action for an expired certificate is %q", action)
+		}
 		return f, []lifecycle.Serial{first, second}
 	}
 	t.Run("seven days pass", func(t *testing.T) {
