@@ -94,7 +94,7 @@ func (w *world) checkViews() {
 		}
 	}
 	w.eachReport(func(c *credential, m wire.Verifier) {
-		claimsMore := summary == wire.TrustTested && m.State != lifecycle.VerifierTested
+		claimsMore := summary == wire.TrustTested && w.stateForCause(c, m) != lifecycle.VerifierTested
 		hidesTrust := summary != wire.TrustRevoked && m.State == lifecycle.VerifierTrusts
 		hidesSilence := summary == wire.TrustLoaded && m.State == lifecycle.VerifierSilent
 		if claimsMore || hidesTrust || hidesSilence {
@@ -128,6 +128,15 @@ func (w *world) checkViews() {
 	if leaked != nil {
 		w.checkLeakAlerts(leaked)
 	}
+}
+
+// stateForCause returns the machine's state for the revocation that invalidates c, given the report on c.
+// A probe can test the revocation of a CA, although it cannot offer a server certificate of that CA.
+func (w *world) stateForCause(c *credential, m wire.Verifier) lifecycle.VerifierState {
+	if c.revoked {
+		return m.State
+	}
+	return w.revocations(wire.QueryKey + "=" + w.follower.Key)[0].Verifiers[0].State
 }
 
 func (w *world) checkLeakAlerts(leaked *credential) {
