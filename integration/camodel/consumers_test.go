@@ -174,7 +174,9 @@ func (w *world) checkListed(revoked fmt.Stringer, k *caKey, report []wire.KeyRev
 	}
 	expired := func(c *certificate) bool { return !w.published.current(c.Certificate) }
 	for _, l := range w.watchedLeaves() {
-		if l.unrecorded || slices.ContainsFunc(l.delivered, expired) {
+		root := l.delivered[len(l.delivered)-1].signer
+		rootExpired := !slices.ContainsFunc(root.certs, func(c *certificate) bool { return !expired(c) })
+		if l.unrecorded || slices.ContainsFunc(l.delivered, expired) || rootExpired { // no verifier accepts an expired chain
 			continue
 		}
 		if name := consumerOf(l.signer.issuer); slices.ContainsFunc(l.delivered, affected) && !listed[name] {
