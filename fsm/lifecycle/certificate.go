@@ -125,6 +125,21 @@ type Certificate struct {
 
 	// SourceBinding covers Sources, Account and the person. From Format 8 on.
 	SourceBinding SourceBinding `cbor:"42,keyasint,omitempty" json:",omitempty"`
+
+	// Test marks a certificate for the TestIdentity of the consumer in Requester. From Format 9 on.
+	Test bool `cbor:"43,keyasint,omitempty" json:",omitempty"`
+	// OfferedIndex is the entry from which on probes are given a test certificate that the cluster will
+	// revoke. It is 0 before that, and for a control. From Format 9 on.
+	OfferedIndex uint64 `cbor:"44,keyasint,omitempty" json:",omitempty"`
+}
+
+// UnusedBefore returns a log index before which no verifier can have seen the certificate. A verifier
+// that caches statuses therefore has a newer entry for it than for anything revoked before that index.
+func (c *Certificate) UnusedBefore() uint64 {
+	if c.Test {
+		return c.OfferedIndex
+	}
+	return c.Index
 }
 
 // SourceBinding is the result of comparing a certificate's recorded credential and person with its

@@ -54,6 +54,11 @@ type Consumer struct {
 
 	// Ephemeral excuses machines whose confirmation has expired. From Format 7 on.
 	Ephemeral bool `cbor:"16,keyasint,omitempty"`
+
+	// From Format 9 on.
+	TestIdentity *TestIdentity `cbor:"17,keyasint,omitempty" json:",omitempty"` // read it with state.View.TestIdentity
+	ClientsOnly  bool          `cbor:"18,keyasint,omitempty" json:",omitempty"` // it verifies the certificates of clients, and never those of servers
+	NoProbe      bool          `cbor:"19,keyasint,omitempty" json:",omitempty"` // no probe exists for this kind of verifier
 }
 
 // Waiver lets one version pass one gate without this consumer.

@@ -46,6 +46,28 @@ type VerifierReport struct {
 
 	// CoversSiblings means that RejectedCAs also covers the other revoked CAs under the same root. From Format 8 on.
 	CoversSiblings bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
+
+	// Endpoints has the result for each probed address or command, and Probe then summarizes them. Released
+	// agents report none. From Format 9 on.
+	Endpoints []ProbedEndpoint `cbor:"6,keyasint,omitempty" json:",omitempty"`
+}
+
+// MaxEndpoints limits VerifierReport.Endpoints.
+const MaxEndpoints = 64
+
+// A ProbedEndpoint is the record of one address or command that a machine probes.
+type ProbedEndpoint struct {
+	Target string      `cbor:"1,keyasint"` // without any password
+	Result ProbeResult `cbor:"2,keyasint"`
+
+	// Valid lists certificates that the service accepted while they were not revoked.
+	Valid []ProbedSample `cbor:"3,keyasint,omitempty" json:",omitempty"`
+}
+
+// HasAccepted reports whether the service was seen to accept a certificate before its revocation.
+func (e *ProbedEndpoint) HasAccepted(serial Serial) bool {
+	text := serial.String()
+	return slices.ContainsFunc(e.Valid, func(s ProbedSample) bool { return s.Serial == text })
 }
 
 // LoadedList is a CRL or KRL that a machine has loaded.

@@ -55,7 +55,7 @@ func (c *call) samples() (any, error) {
 		}
 	}
 	return wire.Samples{Key: string(id), Purpose: key.Purpose, Digest: set.Digest(), Samples: wireSamples(v, set.Samples), Controls: wireSamples(v, set.Controls),
-		Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn)}, nil
+		Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: extended && v.Cluster().Format >= command.Format9}, nil
 }
 
 // askingMachines returns the last report of the caller's machine. An older agent does not send its name,

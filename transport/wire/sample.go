@@ -25,6 +25,13 @@ type Samples struct {
 	Extended bool `json:"extended,omitempty"`
 	// Withdrawn has samples of keys that a rotation has unpublished, if Extended is set. They are not revoked.
 	Withdrawn []Sample `json:"withdrawn,omitempty"`
+
+	// ByEndpoint means that Extended is set, and that all nodes accept ProbeReport.Endpoints.
+	ByEndpoint bool `json:"by_endpoint,omitempty"`
+	// TestIdentity is the name under which the consumer's probe logs in, if it has one.
+	TestIdentity string `json:"test_identity,omitempty"`
+	// Paused is why no probe may run now, such as that the key has no active version.
+	Paused string `json:"paused,omitempty"`
 }
 
 // Sample is a certificate, or a signature over a fixed message: an expired JWT for a key that signs
@@ -39,4 +46,7 @@ type Sample struct {
 
 	Certificate []byte   `json:"certificate,omitempty"` // DER, or the SSH wire format
 	Chain       [][]byte `json:"chain,omitempty"`       // of an X.509 certificate, starting with its issuer
+
+	// Test marks a certificate of the consumer's test identity. The cluster revokes some of them to test it.
+	Test bool `json:"test,omitempty"`
 }

@@ -35,6 +35,21 @@ type ProbeReport struct {
 	Controls []string   `json:"controls,omitempty"` // trusted kids whose control was accepted; without one, Rejected is ignored
 
 	Details *ProbeDetails `json:"details,omitempty"` // only if Samples.Extended was set
+
+	// Endpoints has the result for each probed address or command, and the other fields then combine them.
+	// An agent sends it only if Samples.ByEndpoint was set.
+	Endpoints []EndpointReport `json:"endpoints,omitempty"`
+}
+
+// EndpointReport is the result of probing one address or command.
+type EndpointReport struct {
+	Target string      `json:"target"` // unique in the report, without any password, and at most 256 bytes
+	Result ProbeReport `json:"result"` // without Endpoints
+
+	// AcceptedControls are the certificates among Samples.Controls that the service accepted.
+	AcceptedControls []SampleID `json:"accepted_controls,omitempty"`
+	// AcceptsForgery means that the service accepted a forged signature or a self-signed certificate.
+	AcceptsForgery bool `json:"accepts_forgery,omitempty"`
 }
 
 // ProbeDetails is the part of a ProbeReport that older nodes do not accept.
