@@ -55,7 +55,18 @@ func (c *call) samples() (any, error) {
 		}
 	}
 	return wire.Samples{Key: string(id), Purpose: key.Purpose, Digest: set.Digest(), Samples: wireSamples(v, set.Samples), Controls: wireSamples(v, set.Controls),
-		Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: extended && v.Cluster().Format >= command.Format9}, nil
+		Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: extended && v.Cluster().Format >= command.Format9,
+		Paused: whyPaused(key)}, nil
+}
+
+// whyPaused stops the probes of a JWT key without an active version. A revoked kid would make a service
+// download the JWKS, which may be empty, and refuse the next version's tokens for as long as it caches
+// that. No probe makes a service download other keys, and a CA that no longer issues must still be probed.
+func whyPaused(key *lifecycle.Key) string {
+	if key.Purpose.SignsTokens() && key.Active == 0 {
+		return "the key has no active version"
+	}
+	return ""
 }
 
 // askingMachines returns the last report of the caller's machine. An older agent does not send its name,
