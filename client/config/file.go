@@ -1,6 +1,8 @@
 package config
 
 import (
+	"crypto/x509"
+	"encoding/base64"
 	"os"
 	"regexp"
 	"strings"
@@ -14,12 +16,18 @@ type File struct {
 	Addrs []string
 	CA    string // PEM certificates, each line ending in a newline
 	Token string
+
+	// ProbeKey is the private key with which a consumer's probe logs in, as PKCS#8 DER. It may be nil.
+	ProbeKey []byte
 }
 
 const (
 	fileHeader  = "chancery-context/1"
 	addrsPrefix = "addrs:"
 	tokenPrefix = "token:"
+
+	// The key is not a PEM block, so that programs that read the file as a CA bundle skip it.
+	probeKeyPrefix = "probe-key:"
 )
 
 var apiToken = regexp.MustCompile(`^chy_[0-9a-f]{16}_[\w-]{43}$`)
@@ -30,10 +38,15 @@ func IsFile(context string) bool { return strings.ContainsAny(context, "/"+strin
 
 // Encode returns the text of the file. The token comes last, so that ReadFile notices any truncation.
 func (f File) Encode() string {
+	var probeKey string
+	if len(f.ProbeKey) > 0 {
+		probeKey = probeKeyPrefix + " " + base64.StdEncoding.EncodeToString(f.ProbeKey) + "\n"
+	}
 	return fileHeader + "\n" +
 		"# Keep this file secret. Pass its path to chancery --context.\n" +
 		addrsPrefix + " " + strings.Join(f.Addrs, ",") + "\n" +
 		f.CA +
+		probeKey +
 		tokenPrefix + " " + f.Token + "\n"
 }
 
@@ -93,6 +106,15 @@ func parseFile(path, text string) (File, error) {
 			}
 		case userinput.HasToken(line): // other errors quote addresses and certificates
 			return damaged("has a token in the wrong place")
+		case strings.HasPrefix(line, probeKeyPrefix):
+			if f.ProbeKey != nil {
+				return damaged("has a second probe key")
+			}
+			if f.ProbeKey = decodeProbeKey(strings.TrimPrefix(line, probeKeyPrefix)); f.ProbeKey == nil {
+				return damaged("has a damaged or incomplete probe key")
+			}
+		case strings.Contains(line, probeKeyPrefix):
+			return damaged("has a probe key in the wrong place")
 		case strings.HasPrefix(line, addrsPrefix):
 			if f.Addrs != nil {
 				return damaged("has a second list of addresses")
@@ -118,4 +140,16 @@ func parseFile(path, text string) (File, error) {
 		return damaged("has no CA certificate")
 	}
 	return f, nil
+}
+
+// decodeProbeKey returns nil unless text is a private key.
+func decodeProbeKey(text string) []byte {
+	der, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
+	if err != nil {
+		return nil
+	}
+	if _, err := x509.ParsePKCS8PrivateKey(der); err != nil {
+		return nil
+	}
+	return der
 }
