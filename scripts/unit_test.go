@@ -4,12 +4,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
 const installed = "/usr/bin/chancery"
+
+// shellPrefix matches a script that prepares the environment, and then executes the rest of the line.
+var shellPrefix = regexp.MustCompile(`^/bin/sh -c '([^']*; exec "\$\$@")' sh `)
 
 // TestUnits reads every unit file as systemd does, so far as that goes here, and has
 // systemd read it too where it is.
@@ -34,7 +38,7 @@ func TestUnits(t *testing.T) {
 		}
 		for _, key := range []string{"ExecStart", "ExecStartPre"} {
 			for _, line := range settings["Service"][key] {
-				if !strings.HasPrefix(line, installed+" ") {
+				if !strings.HasPrefix(shellPrefix.ReplaceAllString(line, ""), installed+" ") {
 					t.Errorf("%s: %s=%s", file, key, line)
 				}
 			}
@@ -45,6 +49,36 @@ func TestUnits(t *testing.T) {
 			}
 		}
 		verifyUnit(t, file, string(text))
+	}
+}
+
+func TestConsumerUnitSelectsContextFile(t *testing.T) {
+	const file = "chancery-consumer@.service"
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	match := shellPrefix.FindStringSubmatch(sections(t, file, string(text))["Service"]["ExecStart"][0])
+	if match == nil {
+		t.Fatalf("%s does not start with a shell", file)
+	}
+	dir := t.TempDir()
+	context := filepath.Join(dir, "consumer-web.context")
+	if err := os.WriteFile(context, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	script := strings.NewReplacer("$$", "$", "/etc/chancery", dir).Replace(match[1])
+	for _, c := range []struct{ consumer, configured, want string }{
+		{"web", "", context},
+		{"web", "/srv/other.context", "/srv/other.context"},
+		{"with-token-file", "", ""},
+	} {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", "printenv", "CHANCERY_CONTEXT")
+		cmd.Env = append(os.Environ(), "CONSUMER="+c.consumer, "CHANCERY_CONTEXT="+c.configured)
+		out, err := cmd.Output()
+		if got := strings.TrimSpace(string(out)); err != nil || got != c.want {
+			t.Errorf("consumer %s with CHANCERY_CONTEXT=%s: got %q, %v; want %q", c.consumer, c.configured, got, err, c.want)
+		}
 	}
 }
 
