@@ -221,6 +221,11 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		if err := authorizeReferences(v, caller, body); err != nil {
 			return Result{}, err
 		}
+		grantReads, err := authorizeTestNames(v, req.Caller, body)
+		if err != nil {
+			return Result{}, err
+		}
+		reads = append(reads, grantReads...)
 		if req.Read != "" {
 			if !compose.MatchesRead(req.Read, body, v.ReplacedBy(body)) {
 				return Result{}, Refuse(state.PreconditionFailed, "run the command again", "the object has changed since the request was built from it")

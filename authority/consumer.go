@@ -32,6 +32,9 @@ func (s *Service) newEnrolment() (secret string, e command.Enrolment) {
 // repeat of the request returns the outcome and an empty token.
 func (s *Service) RegisterConsumer(ctx context.Context, req Request, r command.ConsumerRecord) (Result, string, lifecycle.Instant, error) {
 	secret, enrolment := s.newEnrolment()
+	if r.TestIdentity != nil && lifecycle.Rule(s.View().Cluster().Settings.Approvals, lifecycle.ApprovePrincipals) != nil {
+		enrolment.ExpiresAt = enrolment.ExpiresAt.Add(lifecycle.DefaultProposalLife)
+	}
 	res, err := s.registerConsumer(ctx, req, r, enrolment)
 	if err != nil || res.DryRun || res.Outcome.Replayed {
 		return res, "", 0, err
@@ -45,12 +48,16 @@ func (s *Service) RegisterConsumerWithoutToken(ctx context.Context, req Request,
 }
 
 func (s *Service) registerConsumer(ctx context.Context, req Request, r command.ConsumerRecord, enrolment command.Enrolment) (Result, error) {
+	var warnings []string
 	res, err := s.change(ctx, req, access.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := mayEditConsumer(v, req.Caller, r.Keys); err != nil {
 			return nil, nil, err
 		}
-		return &command.RegisterConsumer{Consumer: r, Enrolment: enrolment}, nil, nil
+		body := &command.RegisterConsumer{Consumer: r, Enrolment: enrolment}
+		warnings = testIdentityWarnings(v, body, len(enrolment.Hash) > 0)
+		return body, nil, nil
 	})
+	res.Warnings = append(res.Warnings, warnings...)
 	if err == nil && !access.Decide(s.View().Principal(req.Caller.Principal), access.ConsumerEdit, lifecycle.KeyID(r.Name)).Allowed {
 		res.Warnings = append(res.Warnings, "the name "+r.Name+" is outside your key patterns, and no other principal can ever have it: prefer a name with your team's prefix")
 	}
@@ -62,8 +69,13 @@ func (s *Service) registerConsumer(ctx context.Context, req Request, r command.C
 // waits for approvals, the token becomes valid with the last one, and its lifetime is
 // extended accordingly.
 func (s *Service) UpdateConsumer(ctx context.Context, req Request, ifMatch uint64, r command.ConsumerRecord, enrol bool) (Result, string, lifecycle.Instant, error) {
+	return s.UpdateConsumerAndAccept(ctx, req, ifMatch, r, enrol, nil)
+}
+
+// UpdateConsumerAndAccept is UpdateConsumer with command.UpdateConsumer.AcceptEnrolment, which may be empty.
+func (s *Service) UpdateConsumerAndAccept(ctx context.Context, req Request, ifMatch uint64, r command.ConsumerRecord, enrol bool, accept []byte) (Result, string, lifecycle.Instant, error) {
 	secret, enrolment := s.newEnrolment()
-	body := &command.UpdateConsumer{Consumer: r}
+	body := &command.UpdateConsumer{Consumer: r, AcceptEnrolment: accept}
 	if enrol {
 		enrolment.ExpiresAt = enrolment.ExpiresAt.Add(lifecycle.DefaultProposalLife)
 		body.Enrolment = &enrolment
@@ -83,7 +95,8 @@ func (s *Service) UpdateConsumer(ctx context.Context, req Request, ifMatch uint6
 			return nil, nil, err
 		}
 		body.Consumer = r // a later plan starts from the request again
-		warnings, err = retainAddedFields(v, req, addedConsumerFields, command.Format6, command.ConsumerRecord{Ephemeral: c.Ephemeral}, &body.Consumer)
+		warnings, err = retainAddedFields(v, req, addedConsumerFields, command.Format6, command.ConsumerRecordOf(c), &body.Consumer)
+		warnings = append(warnings, testIdentityWarnings(v, body, enrol)...)
 		return body, []command.RowRef{state.RefConsumer(c)}, err
 	})
 	res.Warnings = append(res.Warnings, warnings...)
@@ -135,6 +148,12 @@ type Enrolled struct {
 // EnrolConsumer exchanges an enrolment token for a bearer token, once. It needs no other
 // credential. The error does not say what is wrong with a secret.
 func (s *Service) EnrolConsumer(ctx context.Context, req Request, name, secret, label string) (Result, Enrolled, error) {
+	return s.EnrolConsumerWithKey(ctx, req, name, secret, label, nil)
+}
+
+// EnrolConsumerWithKey is EnrolConsumer that also registers the public key of the test identity. probeKey
+// may be empty. If the key is refused, the enrolment token stays unused.
+func (s *Service) EnrolConsumerWithKey(ctx context.Context, req Request, name, secret, label string, probeKey []byte) (Result, Enrolled, error) {
 	if len(secret) > maxTokenBytes || !strings.HasPrefix(secret, EnrolPrefix) {
 		return Result{}, Enrolled{}, fmt.Errorf("%w: an enrolment token begins with %s", ErrUnauthenticated, EnrolPrefix)
 	}
@@ -149,8 +168,12 @@ func (s *Service) EnrolConsumer(ctx context.Context, req Request, name, secret, 
 	label = cmp.Or(label, "enrolled")
 	req.Caller = Caller{Principal: name, Remote: req.Caller.Remote}
 	r, err := s.change(ctx, req, access.TokenSelf, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+		if err := checkProbeKey(v, c, probeKey); err != nil {
+			return nil, nil, err
+		}
 		e.ExpiresAt = s.Now().Add(min(enrolledTTL, v.Cluster().Settings.MaxTokenTTL))
-		return &command.EnrolConsumer{Consumer: name, Spent: hash[:], TokenID: id, TokenHash: bought[:], Label: label, ExpiresAt: e.ExpiresAt}, nil, nil
+		return &command.EnrolConsumer{Consumer: name, Spent: hash[:], TokenID: id, TokenHash: bought[:], Label: label, ExpiresAt: e.ExpiresAt,
+			ProbeKey: probeKey}, nil, nil
 	})
 	if err != nil || r.DryRun || r.Outcome.Replayed {
 		e = Enrolled{}

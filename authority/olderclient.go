@@ -51,6 +51,9 @@ var (
 	}
 	addedConsumerFields = []addedField{
 		{"ephemeral", command.Format7, true},
+		{"test_identity", command.Format9, true}, // the request is authorized as if it had the field
+		{"clients_only", command.Format9, true},
+		{"no_probe", command.Format9, true},
 	}
 	addedProfileFields = []addedField{
 		{"names.logins", command.Format4, false},

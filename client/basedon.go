@@ -44,7 +44,8 @@ func commandThatStores(response any) command.Body {
 		}
 		return &command.SetProfile{Name: r.Name, Terms: terms}
 	case *wire.ConsumerView:
-		record := command.ConsumerRecord{Name: r.Name, Owner: r.Owner, Contact: r.Contact, Class: r.Class, Expect: r.Expect, Lifetime: r.Lifetime, Ephemeral: r.Ephemeral}
+		record := command.ConsumerRecord{Name: r.Name, Owner: r.Owner, Contact: r.Contact, Class: r.Class, Expect: r.Expect, Lifetime: r.Lifetime, Ephemeral: r.Ephemeral,
+			TestIdentity: translate.TestIdentity(r.TestIdentity), ClientsOnly: r.ClientsOnly, NoProbe: r.NoProbe}
 		for _, k := range r.Keys {
 			record.Keys = append(record.Keys, lifecycle.KeyID(k.Key))
 		}

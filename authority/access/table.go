@@ -135,7 +135,7 @@ var Table = []Row{
 	{Route: "cluster.confirm-recovery", Words: words("cluster confirm-recovery"), Right: KeyResume, Kind: command.KindConfirmRecovery, Governed: true},
 	{Route: "cluster.rotate-gossip-key", Words: words("cluster rotate-gossip-key"), Right: ClusterEdit, Kind: command.KindRotateGossipKey},
 
-	{Route: "consumer.register", Words: words("consumer register"), Right: ConsumerEdit, Kind: command.KindRegisterConsumer},
+	{Route: "consumer.register", Words: words("consumer register"), Right: ConsumerEdit, Kind: command.KindRegisterConsumer, Governed: true, Rule: PrincipalEdit},
 	{Route: "consumer.list", Words: words("consumer list"), Right: ConsumerRead},
 	{Route: "consumer.show", Words: words("consumer show"), Right: ConsumerRead},
 	{Route: "consumer.change", Name: "consumer change", Right: ConsumerEdit, Kind: command.KindUpdateConsumer, Governed: true},

@@ -216,7 +216,7 @@ func nextCommand(w *lifecycle.Withdrawal) string {
 		return "profile set " + name + " --file FILE"
 	case lifecycle.ProfileDropped:
 		return "profile show " + name
-	case lifecycle.EnrollmentClosed:
+	case lifecycle.EnrollmentClosed, lifecycle.TestIdentityEnded:
 		return "consumer show " + name
 	case lifecycle.ProposalCanceled:
 		return "proposal show " + name

@@ -88,7 +88,13 @@ func approvable() []Body {
 			out = append(out, c)
 		case *ShareKey, *DropProfile, *CrossSignRoot, *MoveIssuer, *AuthorizeImport:
 			out = append(out, c)
-		case *UpdateConsumer, *RetireConsumer, *WaiveConsumer, *ResumeVersion, *ConfirmRecovery, *ActivateVersion, *ScheduleDestroy, *RevokePrincipal, *SkipGate:
+		case *RegisterConsumer:
+			c.Consumer.TestIdentity = exampleTestIdentity()
+			out = append(out, c)
+		case *UpdateConsumer:
+			c.Consumer.TestIdentity, c.AcceptEnrolment = exampleTestIdentity(), filled(0xee)
+			out = append(out, c)
+		case *RetireConsumer, *WaiveConsumer, *ResumeVersion, *ConfirmRecovery, *ActivateVersion, *ScheduleDestroy, *RevokePrincipal, *SkipGate:
 			out = append(out, c)
 		}
 	}

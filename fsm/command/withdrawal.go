@@ -45,6 +45,9 @@ func (c *ReapplyWithdrawals) format() (need uint64) {
 
 // WithdrawalFormat returns the lowest format in which ReapplyWithdrawals may contain w.
 func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
+	if w.Kind == lifecycle.TestIdentityEnded {
+		return Format9
+	}
 	if w.Source != nil {
 		return Format8
 	}

@@ -1,5 +1,14 @@
 package lifecycle
 
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+)
+
+// MaxTestGrants limits TestIdentity.Tokens and TestIdentity.GrantedBy.
+const MaxTestGrants = 256
+
 // A TestIdentity is the name under which a consumer's probe logs in. The cluster issues its certificates
 // and JWTs without a request by a person. From Format 9 on.
 type TestIdentity struct {
@@ -15,4 +24,42 @@ type TestIdentity struct {
 
 	// Index is the entry that last changed the names or the key. Older certificates have ended.
 	Index uint64 `cbor:"7,keyasint"`
+
+	// GrantedBy has each caller who set the identity or gave access to it. Their Credential is empty.
+	GrantedBy []Registration `cbor:"8,keyasint,omitempty" json:",omitempty"`
+	// Enrolment is the hash of an unused enrolment token that one of those callers created.
+	Enrolment []byte `cbor:"9,keyasint,omitempty" json:",omitempty"`
+	// Tokens has the IDs of the consumer's tokens that may obtain JWTs.
+	Tokens []string `cbor:"10,keyasint,omitempty" json:",omitempty"`
+	// Pending is the last enrolment under signed_changes=required, until a signed change accepts it.
+	Pending *TestEnrolment `cbor:"11,keyasint,omitempty" json:",omitempty"`
 }
+
+// A TestEnrolment is the token and the probe key of one enrolment.
+type TestEnrolment struct {
+	TokenID   string `cbor:"1,keyasint"`
+	PublicKey []byte `cbor:"2,keyasint,omitempty"`
+}
+
+// EnrolmentDigest identifies an enrolment by the SHA-256 of its token and by its probe key, which may be
+// empty. The enrolling client computes it, so a leader cannot substitute either.
+func EnrolmentDigest(tokenHash, publicKey []byte) []byte {
+	sum := sha256.Sum256(slices.Concat([]byte("chancery-enrolment/1\n"), tokenHash, publicKey))
+	return sum[:]
+}
+
+// AllowsToken reports whether a caller with that token may obtain JWTs. An empty ID stands for a JWT rule
+// of the consumer, which only an admin of all keys can add.
+func (t *TestIdentity) AllowsToken(id string) bool { return id == "" || slices.Contains(t.Tokens, id) }
+
+// KeyFingerprint returns the hex SHA-256 of PublicKey, or "" if there is none.
+func (t *TestIdentity) KeyFingerprint() string {
+	if len(t.PublicKey) == 0 {
+		return ""
+	}
+	sum := sha256.Sum256(t.PublicKey)
+	return hex.EncodeToString(sum[:])
+}
+
+// HasTestIdentities reports whether keys of the purpose issue certificates or JWTs to test identities.
+func (p Purpose) HasTestIdentities() bool { return p == ForCertificate || p == ForSSH || p == ForToken }

@@ -35,6 +35,7 @@ const (
 	AccountRekeyed           WithdrawalKind = "account-rekeyed"
 	AuthorizationDeactivated WithdrawalKind = "authorization-deactivated" // of the ACME account Name
 	EnrollmentClosed         WithdrawalKind = "enrollment-closed"         // a consumer's enrollment token was used or replaced
+	TestIdentityEnded        WithdrawalKind = "test-identity-ended"       // or lost a name or a key; from format 9 on
 	ProviderRemoved          WithdrawalKind = "provider-removed"
 	ProposalCanceled         WithdrawalKind = "proposal-canceled"
 	ACMESecretRevoked        WithdrawalKind = "acme-secret-revoked"
@@ -64,7 +65,7 @@ var WithdrawalKinds = []WithdrawalKind{
 	VersionRevoked, VersionSuspended, VersionResumed, VersionDeactivated, VersionSuperseded,
 	VersionRolledBack, VersionUnpublished, InstanceRevoked, InstanceExposed,
 	CertificateRevoked, CertificateReleased, CRLImported, ParentCRLImported,
-	PrincipalRevoked, TokenRevoked, AccountRekeyed, AuthorizationDeactivated, EnrollmentClosed,
+	PrincipalRevoked, TokenRevoked, AccountRekeyed, AuthorizationDeactivated, EnrollmentClosed, TestIdentityEnded,
 	ProviderRemoved, ProposalCanceled, ACMESecretRevoked, SourceRevoked,
 	PrincipalNarrowed, ProviderNarrowed, ProfileNarrowed, ProfileDropped, PolicyNarrowed,
 	IssuerNarrowed, ApprovalsChanged, AlgorithmChanged,

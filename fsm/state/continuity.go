@@ -46,6 +46,9 @@ func NewContinuity(v *View, other Position, clock lifecycle.Instant) (*Continuit
 	} else if err := errors.Join(c.keepLog(v, other), c.keepArchives(v)); err != nil {
 		return nil, err
 	}
+	if other.Epoch == mine.Epoch {
+		c.keepTestIdentities(v)
+	}
 	c.keepKeys(v)
 	c.keepParentCRLs(v)
 	c.keepCredentials(v, clock)

@@ -175,6 +175,7 @@ var fieldTable = []struct {
 	// Consumers.
 	{command.EnrolConsumer{}, derivedField, "Consumer Spent"},
 	{command.EnrolConsumer{}, unsignedToken, "TokenID TokenHash Label ExpiresAt"},
+	{command.EnrolConsumer{}, callerSigned, "ProbeKey"}, // it has no effect before UpdateConsumer.AcceptEnrolment
 	{command.RecordConfirmations{}, falseReport, "Sets Items"},
 	{command.LoadedSet{}, falseReport, "Key Digest KIDs"},
 	{command.ConfirmationItem{}, falseReport, "Consumer Instance Set Proven Weak AlgorithmOf Report"},

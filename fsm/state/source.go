@@ -200,6 +200,9 @@ func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant, descri
 			d.add(unrecorded)
 		}
 	}
+	for _, consumer := range (rows{before}).TestIdentitiesEndedBy(d) {
+		x.endTestIdentity(consumer, "a credential was reported as compromised")
+	}
 	for _, s := range d.Sources {
 		x.markSourceCompromised(s, at)
 		x.addReportedDetail(s, describe(s))

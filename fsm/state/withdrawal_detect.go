@@ -236,6 +236,9 @@ func (d *detector) consumer(old, now *lifecycle.Consumer) {
 	if len(old.EnrolHash) > 0 && !bytes.Equal(old.EnrolHash, now.EnrolHash) && now.RetiredAt == 0 {
 		d.add(lifecycle.Withdrawal{Kind: lifecycle.EnrollmentClosed, Name: now.Name})
 	}
+	if withdrawsTestIdentity(old, now) {
+		d.add(lifecycle.Withdrawal{Kind: lifecycle.TestIdentityEnded, Name: now.Name})
+	}
 }
 
 func (d *detector) node(old, now *lifecycle.Node) {

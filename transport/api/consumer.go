@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"encoding/base64"
 	"slices"
 	"strings"
 
@@ -21,6 +22,9 @@ func init() {
 	declare(changing("consumer.register", wire.PathConsumers, "Register a verifier; its enrolment token is in the answer and nowhere else", (*call).registerConsumer,
 		effects(func(p *planned, c *command.RegisterConsumer) {
 			p.say("consumer %s (%s, owner %s) would be registered for %s, with a service principal of that name", c.Consumer.Name, c.Consumer.Class, c.Consumer.Owner, keyNames(c.Consumer.Keys))
+			if t := c.Consumer.TestIdentity; t != nil {
+				p.say("its probe would get real certificates and JWTs for the test identity %s", t)
+			}
 		})).
 		answers(of[wire.ConsumerRegistration]()))
 	declare(reading[wire.ConsumerList]("consumer.list", wire.PathConsumers, "Registered verifiers, and who else fetches keys", (*call).listConsumers, with(paged, wire.QueryKey)...).forConsole())
@@ -46,6 +50,9 @@ func (c *call) registerConsumer(req authority.Request, in *wire.RegisterConsumer
 	if in.Enrol {
 		return nil, wire.Errorf(wire.Invalid, "enrol is for a consumer that is registered: a new one gets its enrolment token anyway")
 	}
+	if len(in.AcceptEnrolment) > 0 {
+		return nil, wire.Errorf(wire.Invalid, "accept_enrolment is for a consumer that is registered and has enrolled")
+	}
 	rec := translate.Consumer(in.Name, in)
 	if in.NoToken {
 		r, err := c.Service.RegisterConsumerWithoutToken(c.r.Context(), req, rec)
@@ -67,7 +74,7 @@ func (c *call) changeConsumer(req authority.Request, in *wire.RegisterConsumer) 
 		return nil, wire.Errorf(wire.Invalid, "no_token is only for a new consumer: omit it, because an update creates a token only with enrol")
 	}
 	rec := translate.Consumer(c.name(), in)
-	r, secret, expires, err := c.Service.UpdateConsumer(c.r.Context(), req, revision, rec, in.Enrol)
+	r, secret, expires, err := c.Service.UpdateConsumerAndAccept(c.r.Context(), req, revision, rec, in.Enrol, in.AcceptEnrolment)
 	return c.registration(requested{subject: rec.Name}, r, secret, expires, err)
 }
 
@@ -111,7 +118,12 @@ func (c *call) enrolConsumer(in *wire.Enrol) (any, error) {
 		return nil, err
 	}
 	req.Caller = authority.Caller{Remote: c.r.RemoteAddr}
-	r, e, err := c.Service.EnrolConsumer(c.r.Context(), req, c.name(), in.EnrolmentToken, in.Label)
+	probeKey, err := base64.StdEncoding.DecodeString(in.ProbeKey)
+	if err != nil {
+		return nil, wire.Errorf(wire.Invalid, "probe_key is not base64: %v", err)
+	}
+	before := c.Service.View().TestIdentity(c.name())
+	r, e, err := c.Service.EnrolConsumerWithKey(c.r.Context(), req, c.name(), in.EnrolmentToken, in.Label, probeKey)
 	if err != nil {
 		if f := transport.Failure(err); f.Code == wire.Unauthenticated {
 			f.Code = wire.LoginFailed
@@ -125,6 +137,9 @@ func (c *call) enrolConsumer(in *wire.Enrol) (any, error) {
 		for _, k := range con.Keys {
 			out.Keys = append(out.Keys, string(k))
 		}
+	}
+	if t := c.Service.View().TestIdentity(c.name()); t != nil && e.TokenID != "" {
+		describeTestEnrolment(&out, before, t, len(probeKey) > 0)
 	}
 	return out, nil
 }
@@ -184,7 +199,11 @@ func (c *call) consumerView(con *lifecycle.Consumer, accepting *health.Acceptanc
 	now := c.now()
 	w := wire.ConsumerView{Name: con.Name, Owner: con.Owner, Contact: con.Contact, Class: con.Class, Expect: con.Expect, Lifetime: con.Lifetime,
 		Keys: []wire.ConsumerKey{}, Waivers: []wire.Waiver{}, Created: origin(con.Created), EnrolledAt: wire.Time(con.EnrolledAt),
-		RetiredAt: wire.Time(con.RetiredAt), RetiredBy: wire.Text(con.RetiredBy), Revision: con.Rev, Ephemeral: con.Ephemeral}
+		RetiredAt: wire.Time(con.RetiredAt), RetiredBy: wire.Text(con.RetiredBy), Revision: con.Rev, Ephemeral: con.Ephemeral,
+		ClientsOnly: con.ClientsOnly, NoProbe: con.NoProbe}
+	if t := c.snap.TestIdentity(con.Name); t != nil {
+		w.TestIdentity, w.TestCredentials = (*wire.TestIdentity)(command.TestIdentityOf(t)), testCredentials(t)
+	}
 	if len(con.EnrolHash) > 0 && now < con.EnrolExpiresAt {
 		w.EnrolmentExpiresAt = wire.Time(con.EnrolExpiresAt)
 	}
@@ -297,6 +316,15 @@ func consumerEffects(say func(string, ...any), old *lifecycle.Consumer, c *comma
 	differ("lifetime of confirmations", old.Lifetime, r.Lifetime)
 	differ("ephemeral setting", old.Ephemeral, r.Ephemeral)
 	differ("keys", keyNames(old.Keys), keyNames(r.Keys))
+	differ("clients-only setting", old.ClientsOnly, r.ClientsOnly)
+	differ("no-probe setting", old.NoProbe, r.NoProbe)
+	differ("test identity", command.TestIdentityOf(old.TestIdentity).String(), r.TestIdentity.String())
+	if r.TestIdentity != nil && c.Enrolment != nil {
+		say("the holder of the new enrolment token could obtain real certificates and JWTs for %s", r.TestIdentity.Name)
+	}
+	if r.TestIdentity != nil && len(c.AcceptEnrolment) > 0 {
+		say("the token and probe key of the last enrolment would get real certificates and JWTs for %s", r.TestIdentity.Name)
+	}
 	if c.Enrolment != nil {
 		say("another enrolment token would be made: whoever has it can confirm as %s", r.Name)
 	}

@@ -147,6 +147,10 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 			op.Warnings = append(op.Warnings, fmt.Sprintf("the %s derived from %s %s: %s", group.what, lost.String(), fate, abbreviate(group.ids)))
 		}
 	}
+	if ended := lost.before.TestIdentitiesEndedBy(from); lost.compromised && len(ended) > 0 {
+		d.TestIdentities = ended
+		op.Warnings = append(op.Warnings, fmt.Sprintf("the test identities of these consumers %s: %s; set them again with chancery consumer register NAME --again --probe-as NAME", fate, abbreviate(ended)))
+	}
 	// The revocation of a principal has its own count of certificates, which cannot be renewed.
 	if lost.compromised || lost.sources[0].Kind() != lifecycle.FromPrincipal {
 		c.describeDerivedCertificates(op, lost, from)

@@ -25,6 +25,17 @@ type RegisterConsumer struct {
 
 	// NoToken registers the consumer without an enrolment token. It is for POST only, and requires format 8.
 	NoToken bool `json:"no_token,omitempty"`
+
+	// TestIdentity is the name under which the consumer's probe logs in. A PUT without it removes it.
+	TestIdentity *TestIdentity `json:"test_identity,omitempty"`
+	// ClientsOnly records that the consumer verifies the certificates of clients, and never those of servers.
+	ClientsOnly bool `json:"clients_only,omitempty"`
+	// NoProbe records that no probe exists for this kind of verifier.
+	NoProbe bool `json:"no_probe,omitempty"`
+
+	// AcceptEnrolment lets an enrolment use the test identity under signed_changes=required. It is for PUT only.
+	// The enrolling machine must compute it, with lifecycle.EnrolmentDigest.
+	AcceptEnrolment []byte `json:"accept_enrolment,omitempty"`
 }
 
 // ConsumerRegistration is the operation and the enrolment token. A repeated request does not
@@ -57,6 +68,9 @@ type WaiveConsumer struct {
 type Enrol struct {
 	EnrolmentToken string `json:"enrolment_token"`
 	Label          string `json:"label,omitempty"` // of the bearer token
+
+	// ProbeKey is the public key for the certificates of the test identity, as a base64 SubjectPublicKeyInfo.
+	ProbeKey string `json:"probe_key,omitempty"`
 }
 
 // Enrolled is the bearer token.
@@ -67,6 +81,12 @@ type Enrolled struct {
 	Token     string   `json:"token"`
 	ExpiresAt Time     `json:"expires_at"`
 	Position  Position `json:"position"`
+
+	// Pending means that the token and the probe key cannot use the test identity until a signed change has
+	// RegisterConsumer.AcceptEnrolment.
+	Pending bool `json:"pending,omitempty"`
+
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ConsumerView is a registered consumer and what it has confirmed.
@@ -96,6 +116,11 @@ type ConsumerView struct {
 	TrustingMachines int        `json:"trusting_machines"`      // how many machines accept something that is revoked
 
 	Warnings []string `json:"warnings,omitempty"` // show only: what Trust does not cover
+
+	TestIdentity    *TestIdentity    `json:"test_identity,omitempty"`
+	TestCredentials *TestCredentials `json:"test_credentials,omitempty"` // set with TestIdentity
+	ClientsOnly     bool             `json:"clients_only,omitempty"`
+	NoProbe         bool             `json:"no_probe,omitempty"`
 }
 
 // Waiver lets one version pass one gate without a consumer's confirmation.

@@ -34,4 +34,7 @@ type Derived struct {
 	// Unrecorded counts the certificates of the same principals that were issued before state
 	// format 6. Any credential of those principals may have requested them.
 	Unrecorded LiveCertificates `json:"unrecorded_certificates"`
+
+	// TestIdentities lists the consumers whose test identity ends. It is set only for a compromise.
+	TestIdentities []string `json:"test_identities,omitempty"`
 }

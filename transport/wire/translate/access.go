@@ -144,7 +144,8 @@ func (b *builder) addIDP() command.Body {
 // Consumer returns a registration with its default values.
 func Consumer(name string, in *wire.RegisterConsumer) command.ConsumerRecord {
 	r := command.ConsumerRecord{Name: name, Owner: in.Owner, Contact: in.Contact, Class: cmp.Or(in.Class, lifecycle.Required),
-		Expect: cmp.Or(in.Expect, 1), Lifetime: cmp.Or(in.Lifetime, lifecycle.DefaultConfirmation), Ephemeral: in.Ephemeral}
+		Expect: cmp.Or(in.Expect, 1), Lifetime: cmp.Or(in.Lifetime, lifecycle.DefaultConfirmation), Ephemeral: in.Ephemeral,
+		TestIdentity: TestIdentity(in.TestIdentity), ClientsOnly: in.ClientsOnly, NoProbe: in.NoProbe}
 	for _, k := range in.Keys {
 		r.Keys = append(r.Keys, lifecycle.KeyID(k))
 	}
@@ -159,7 +160,7 @@ func (b *builder) registerConsumer() command.Body {
 
 func (b *builder) updateConsumer() command.Body {
 	in := request[wire.RegisterConsumer](b)
-	c := &command.UpdateConsumer{Consumer: Consumer(b.name, in)}
+	c := &command.UpdateConsumer{Consumer: Consumer(b.name, in), AcceptEnrolment: in.AcceptEnrolment}
 	if in.Enrol {
 		c.Enrolment = &command.Enrolment{}
 	}

@@ -145,6 +145,9 @@ func isNodeCA(ca *x509.Certificate) bool {
 	return len(org) == 1 && strings.HasPrefix(org[0], "chancery ")
 }
 
+// SetProbeKey adds a private key, as PKCS#8 DER, to what Write stores.
+func (f *NewContextFile) SetProbeKey(der []byte) { f.content.ProbeKey = der }
+
 // Write completes the file. If it cannot, its error contains undo, the command that makes the token useless.
 func (f *NewContextFile) Write(token, undo string) error {
 	content := f.content

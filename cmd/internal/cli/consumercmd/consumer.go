@@ -2,6 +2,8 @@ package consumercmd
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"os"
 	"strings"
@@ -94,9 +96,19 @@ func newCmdConsumerRegister() *cmdutil.Command {
 
 			With --jwt, the verifier logs in with a JWT, such as a pod's service account token, and gets
 			no enrolment token. That also requires the permission principal.write and its approvals.
-			The rules replace any earlier ones, and must not overlap those of another principal.`,
+			The rules replace any earlier ones, and must not overlap those of another principal.
+
+			With --probe-as, the cluster issues certificates or JWTs for that name to the verifier's
+			probe, and uses them to test revocations. They are real credentials, and work at every service
+			that trusts the key. You must be allowed to request them yourself, and the approvals of
+			principal.write apply. The same holds for --again, --jwt and a new --key while the verifier
+			has a test identity.
+
+			--replace and --again keep the test identity. If you change one of its names, the verifier
+			must enrol again. To remove it, pass --probe-as ''.`,
 		Examples: []string{
 			"chancery consumer register eu --owner web@example.com --key web --out eu.enrolment",
+			"chancery consumer register intranet --owner ops@example.com --key corp --probe-as chancery-probe --out enrolment",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("owner", "record `OWNER` as the person or team responsible for the consumer"),
@@ -113,6 +125,14 @@ func newCmdConsumerRegister() *cmdutil.Command {
 			cmdutil.String("lifetime", "expire the verifier's report of its loaded keys after `DURATION`").DefaultText("24h"),
 			cmdutil.Bool("ephemeral", "stop counting a machine when its report expires; use for pods and other short-lived machines"),
 			cmdutil.StringSlice("jwt", "accept reports with JWTs that match `RULE`, such as 'k8s sub=system:serviceaccount:shop:api'"),
+			cmdutil.String("probe-as", "let the probe log in as `NAME`: a common name, an SSH login or a JWT subject without privileges").AllowEmpty(),
+			cmdutil.StringSlice("probe-dns", "add the DNS `NAME` to the probe's certificates").AllowEmpty(),
+			cmdutil.StringSlice("probe-uri", "add `URI` to the probe's certificates").AllowEmpty(),
+			cmdutil.String("probe-audience", "issue the probe's JWTs for `AUDIENCE`; required with --probe-as for a JWT key").AllowEmpty(),
+			cmdutil.String("probe-issuer", "set the iss claim of the probe's JWTs to `ISSUER`").AllowEmpty().DefaultText("that of the key's policy"),
+			cmdutil.Bool("clients-only", "record that the verifier checks the certificates of clients, and never those of servers"),
+			cmdutil.Bool("no-probe", "record that no probe exists for this kind of verifier"),
+			cmdutil.String("accept-enrolment", "let the enrolment with `DIGEST` use the test identity; consumer enrol prints it if changes must be signed"),
 			cmdutil.OutputFile("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),
@@ -163,6 +183,9 @@ func registerConsumer(s *cmdutil.Session) error {
 // register registers a consumer, or changes one that is registered.
 func register(s *cmdutil.Session, c *client.Client, r wire.RegisterConsumer, change bool, opts []client.Option) (*wire.ConsumerRegistration, error) {
 	if !change {
+		if err := setProbeOptions(s, &r, new(wire.ConsumerView)); err != nil {
+			return nil, err
+		}
 		return c.RegisterConsumer(s.Ctx, r, opts...)
 	}
 	now, err := c.Consumer(s.Ctx, r.Name, client.Consistency(wire.Linearizable))
@@ -172,6 +195,9 @@ func register(s *cmdutil.Session, c *client.Client, r wire.RegisterConsumer, cha
 	keepRegistered(&r, now)
 	if !s.IsSet("ephemeral") {
 		r.Ephemeral = now.Ephemeral
+	}
+	if err := setProbeOptions(s, &r, now); err != nil {
+		return nil, err
 	}
 	return c.ChangeConsumer(s.Ctx, r.Name, r, append(opts, client.IfMatch(now.Revision), client.BasedOn(now))...)
 }
@@ -201,10 +227,10 @@ func registered(s *cmdutil.Session, reg *wire.ConsumerRegistration, err error, f
 		if err := file.Write(reg.EnrolmentToken, "chancery consumer register "+s.Arg(0)+" --again --out FILE"); err != nil {
 			return err
 		}
-		s.Receiptf("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s --out TOKENFILE", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), shell.Quote(out))
+		s.Receiptf("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s%s", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), shell.Quote(out), enrolOutput(s, "TOKENFILE"))
 		return operation.FinishWith(s, func(op *wire.Operation) error {
 			v := operation.Result(s, op)
-			addEnrolment(v.Summary, s.Arg(0), reg, out)
+			addEnrolment(s, v.Summary, reg, out)
 			return s.Print(v)
 		}, &reg.Operation, nil, "")
 	}
@@ -212,21 +238,33 @@ func registered(s *cmdutil.Session, reg *wire.ConsumerRegistration, err error, f
 		return s.Print(output.View{Value: reg})
 	}
 	summary := operation.Result(s, &reg.Operation).Summary
-	addEnrolment(summary, s.Arg(0), reg, "")
+	addEnrolment(s, summary, reg, "")
 	s.Announce(summary)
-	s.Receiptf("use this enrolment token once, before %s, on the verifier's machine: chancery consumer enrol %s --out TOKENFILE", output.Time(reg.EnrolmentExpiresAt), s.Arg(0))
+	if !s.ReplacesReceipts() {
+		s.Warn(reg.Warnings)
+	}
+	s.Receiptf("use this enrolment token once, before %s, on the verifier's machine: chancery consumer enrol %s%s", output.Time(reg.EnrolmentExpiresAt), s.Arg(0), enrolOutput(s, "TOKENFILE"))
 	return s.WriteFile("-", []byte(reg.EnrolmentToken+"\n"), 0)
 }
 
 // addEnrolment explains how to use the enrolment token. file is empty if the token was printed.
-func addEnrolment(summary *output.Summary, name string, reg *wire.ConsumerRegistration, file string) {
+func addEnrolment(s *cmdutil.Session, summary *output.Summary, reg *wire.ConsumerRegistration, file string) {
+	name := s.Arg(0)
 	summary.AddSentence("The enrolment token works once, and expires " + output.Relative(reg.EnrolmentExpiresAt.Time()) + ".")
 	summary.AddField("Enrolment token", file)
 	command := "chancery consumer enrol " + name
 	if file != "" {
 		command += " --enrolment " + shell.Quote(file)
 	}
-	summary.ReplaceNext(output.Step{Label: "On its machine, run", Command: command + " --out " + name + ".token"})
+	summary.ReplaceNext(output.Step{Label: "On its machine, run", Command: command + enrolOutput(s, name+".token")})
+}
+
+// enrolOutput returns the output flags to suggest for consumer enrol.
+func enrolOutput(s *cmdutil.Session, tokenFile string) string {
+	if s.String("probe-as") != "" {
+		return " --probe-key --context-out " + s.Arg(0) + ".context"
+	}
+	return " --out " + tokenFile
 }
 
 func newCmdConsumerList() *cmdutil.Command {
@@ -327,6 +365,7 @@ func consumerView(x *wire.ConsumerView, terminal bool) output.View {
 	if x.Ephemeral {
 		v.AddField("ephemeral", "true")
 	}
+	addProbeOptions(&v, x)
 	if x.EnrolmentExpiresAt != 0 {
 		v.AddField("enrolment", "waits until "+output.Time(x.EnrolmentExpiresAt))
 	}
@@ -376,15 +415,21 @@ func newCmdConsumerEnrol() *cmdutil.Command {
 		Description: `
 			Run this command on the verifier's machine. It writes the API token to the --out file.
 			In later commands, pass that file with --token-file. Alternatively, --context-out writes a
-			file that also has the addresses and the CA bundle.`,
+			file that also has the addresses and the CA bundle.
+
+			If the verifier has a test identity and its probe must log in with a certificate, add
+			--probe-key. The context file then also has the probe's private key, so copy the same file
+			to each of the verifier's machines. A new probe key replaces the previous one.`,
 		Examples: []string{
 			"chancery consumer enrol eu --enrolment eu.enrolment --out eu.token",
 			"chancery consumer enrol eu --enrolment eu.enrolment --context-out eu.context",
+			"chancery consumer enrol intranet --enrolment enrolment --probe-key --context-out intranet.context",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("enrolment", "read the enrolment token from `FILE`, or - for stdin").Default("-"),
 			cmdutil.OutputFile("out", "write the API token to a new `FILE` with mode 0600; required without --context-out"),
 			cmdutil.ContextOutFlag(),
+			cmdutil.Bool("probe-key", "generate the private key of the test identity, and write it to the --context-out file"),
 			cmdutil.Text("label", "label the API token with `TEXT`").AllowEmpty().DefaultText("the host name"),
 		},
 		Complete: []cmdutil.Completer{consumerNames},
@@ -397,6 +442,9 @@ func newCmdConsumerEnrol() *cmdutil.Command {
 func enrolConsumer(s *cmdutil.Session) error {
 	if !s.IsSet("out") && !s.IsSet("context-out") {
 		return cmdutil.Usagef("chancery consumer enrol requires --out FILE or --context-out FILE")
+	}
+	if s.Bool("probe-key") && !s.IsSet("context-out") {
+		return cmdutil.Usagef("--probe-key requires --context-out FILE")
 	}
 	b, err := s.ReadFile(s.String("enrolment"), maxEnrolment)
 	if err != nil {
@@ -421,27 +469,55 @@ func enrolConsumer(s *cmdutil.Session) error {
 			return err
 		}
 		defer file.Close()
-		return enrolInto(s, request, file.Write, "Context file", s.String("context-out"))
+		enrol := sendEnrolment
+		if s.Bool("probe-key") {
+			enrol = withNewProbeKey(file)
+		}
+		return enrolInto(s, enrol, request, file.Write, "Context file", s.String("context-out"))
 	}
-	c, file, err := s.PrepareSecret()
+	_, file, err := s.PrepareSecret()
 	if err != nil {
 		return err
 	}
 	defer file.Close()
 	if file != nil {
-		return enrolInto(s, request, file.Write, "Token file", s.String("out"))
+		return enrolInto(s, sendEnrolment, request, file.Write, "Token file", s.String("out"))
 	}
-	e, err := c.EnrolConsumer(s.Ctx, s.Arg(0), request, s.ChangeOptions()...)
+	e, err := sendEnrolment(s, request)
 	if err != nil {
 		return err
 	}
-	s.Announce(enrolledSummary(s, e))
+	announceEnrolment(s, enrolledSummary(s, e), e)
 	return s.WriteFile("-", []byte(e.Token+"\n"), 0)
 }
 
-// enrolInto sends the request, and passes the token to write. label and path describe the file.
-func enrolInto(s *cmdutil.Session, request wire.Enrol, write func(token, undo string) error, label, path string) error {
+// An enroller sends an enrolment request.
+type enroller func(*cmdutil.Session, wire.Enrol) (*wire.Enrolled, error)
+
+// sendEnrolment adds a warning if an admin must accept the enrolment. It computes the digest from what this
+// machine has, because the node may be lying.
+func sendEnrolment(s *cmdutil.Session, request wire.Enrol) (*wire.Enrolled, error) {
+	publicKey, err := base64.StdEncoding.DecodeString(request.ProbeKey)
+	if err != nil {
+		return nil, err
+	}
 	e, err := s.Conn.EnrolConsumer(s.Ctx, s.Arg(0), request, s.ChangeOptions()...)
+	if err == nil && e.Pending {
+		hash := sha256.Sum256([]byte(e.Token))
+		e.Warnings = append(e.Warnings, fmt.Sprintf("this cluster requires signed changes, so the probe cannot log in until an admin runs: "+
+			"chancery consumer register %s --replace --accept-enrolment %x", s.Arg(0), lifecycle.EnrolmentDigest(hash[:], publicKey)))
+	}
+	return e, err
+}
+
+func announceEnrolment(s *cmdutil.Session, summary *output.Summary, e *wire.Enrolled) {
+	s.Announce(summary)
+	s.Warn(e.Warnings)
+}
+
+// enrolInto sends the request, and passes the token to write. label and path describe the file.
+func enrolInto(s *cmdutil.Session, enrol enroller, request wire.Enrol, write func(token, undo string) error, label, path string) error {
+	e, err := enrol(s, request)
 	if err != nil {
 		return err
 	}
@@ -451,7 +527,7 @@ func enrolInto(s *cmdutil.Session, request wire.Enrol, write func(token, undo st
 	e.Token = "" // it is only in the file
 	summary := enrolledSummary(s, e)
 	summary.AddField(label, path)
-	s.Announce(summary)
+	announceEnrolment(s, summary, e)
 	s.Receiptf("enrolled as %s for %s until %s; the token is in %s", e.Consumer, strings.Join(e.Keys, ", "), output.Time(e.ExpiresAt), path)
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
 		return s.Print(output.View{Value: e})

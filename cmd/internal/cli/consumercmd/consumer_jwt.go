@@ -30,10 +30,11 @@ func registerWithJWT(s *cmdutil.Session, r wire.RegisterConsumer) error {
 	if err != nil {
 		return err
 	}
-	// A new registration never needs approval, so --wait and --break-glass apply only to its rules.
+	// A new registration needs approval only for a test identity. Otherwise --wait and --break-glass apply
+	// only to its rules.
 	var opts []client.Option
 	var level string
-	if s.Bool("replace") {
+	if s.Bool("replace") || s.IsSet("probe-as") {
 		level = s.String("wait")
 		opts = operation.WaitOptions(s, level)
 	} else if s.Bool("plan") {
@@ -53,7 +54,7 @@ func registerWithJWT(s *cmdutil.Session, r wire.RegisterConsumer) error {
 		return operation.Finish(s, &reg.Operation, nil, "")
 	}
 	if err := operation.FinishWith(s, func(*wire.Operation) error { return nil }, &reg.Operation, nil, level); err != nil {
-		s.Notef("the JWT rules are unchanged: when the update is complete, run this command again")
+		s.Notef("the JWT rules are unchanged: when the change is complete, run this command again with --replace")
 		return err
 	}
 	err = setRules(s, c, texts, stored, reg.Warnings)

@@ -39,6 +39,8 @@ var eventTexts = map[string]string{
 	"consumer.registered":         "A verifier was registered with `chancery consumer register`.",
 	"consumer.retired":            "A verifier was unregistered, so rotations no longer wait for it.",
 	"consumer.silent":             "A machine that runs a registered verifier stopped reporting which public keys it has. Its last report has expired.",
+	"consumer.identity_ended":     "A verifier's test identity ended, or its probe key was replaced. The cluster revokes its earlier test certificates.",
+	"consumer.identity_set":       "A verifier got a test identity, or a probe key for it. The cluster issues real certificates or JWTs for that name to its probe.",
 	"consumer.waived":             "An operator allowed one step of a key rotation to proceed without waiting for a registered verifier. The exemption is temporary.",
 	"crl.allocated":               "A node reserved the number for a CRL that it is about to sign.",
 	"crl.imported":                "Revocations were imported from a migrated CA's CRL.",
