@@ -27,7 +27,7 @@ func (p *Prober) commandLogins(keys keySet) protocol {
 		case err != nil:
 			return nil, err
 		case v.isAcceptance():
-			return nil, errors.New("the command succeeds with a self-signed certificate: it must log in with cert.pem and key.pem in $CHANCERY_TEST")
+			return nil, forgeryError("the command succeeds with a self-signed certificate: it must log in with cert.pem and key.pem in $CHANCERY_TEST")
 		}
 		return func(ctx context.Context) (verdict, error) { return p.runClient(ctx, cert) }, nil
 	}
@@ -49,9 +49,18 @@ func (p *Prober) runClient(ctx context.Context, cert *tls.Certificate) (verdict,
 	return verdict{failed, r.text}, err
 }
 
+// runningCommands limits the processes of an agent with many endpoints.
+var runningCommands = make(chan struct{}, 16)
+
 // runWithFiles passes files to the command in a private directory. It discards the output, which could
 // contain a key.
 func (p *Prober) runWithFiles(ctx context.Context, files map[string][]byte) (response, error) {
+	select {
+	case runningCommands <- struct{}{}:
+		defer func() { <-runningCommands }()
+	case <-ctx.Done():
+		return response{}, ctx.Err()
+	}
 	dir, err := os.MkdirTemp("", "chancery-probe-")
 	if err != nil {
 		return response{}, err

@@ -24,6 +24,7 @@ const maxClockSkew = 30 * time.Second
 // An item is a verified sample or control.
 type item struct {
 	wire.Sample
+	isControl bool
 
 	message []byte // that Signature is over
 	isToken bool

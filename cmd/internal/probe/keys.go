@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -17,6 +18,59 @@ import (
 
 // A keySet has private keys by the SHA-256 hash of their SubjectPublicKeyInfo.
 type keySet map[[sha256.Size]byte]crypto.Signer
+
+func (s keySet) add(key crypto.Signer) {
+	if spki, err := x509.MarshalPKIXPublicKey(key.Public()); err == nil {
+		s[sha256.Sum256(spki)] = key
+	}
+}
+
+func (s keySet) lacks(it *item) bool {
+	return s[sha256.Sum256(it.cert.X509.RawSubjectPublicKeyInfo)] == nil
+}
+
+// keys returns the private keys with which the probe can log in. It reads them again each time.
+func (p *Prober) keys(ctx context.Context) (keys keySet, err error) {
+	keys = keySet{}
+	if p.config.KeyDir != "" {
+		if keys, err = readKeys(ctx, p.config.KeyDir); err != nil {
+			return nil, err
+		}
+	}
+	if p.config.Key == nil || !p.CanLogIn() {
+		return keys, nil
+	}
+	switch key, err := p.config.Key(); {
+	case err != nil:
+		return nil, err
+	case key != nil && len(keys) == wire.MaxSubjectKeys:
+		return nil, fmt.Errorf("--probe-keys: with a probe key, %s can have at most %d private keys", p.config.KeyDir, wire.MaxSubjectKeys-1)
+	case key != nil:
+		keys.add(key)
+	}
+	return keys, nil
+}
+
+// chooseLoginProtocol returns the protocol that presents X.509 certificates with their private keys.
+func (r *round) chooseLoginProtocol(ctx context.Context) (protocol, error) {
+	keys, err := r.keys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(keys) == 0 {
+		return nil, errors.New("this probe must log in, but has no key: register the consumer with --probe-as and enrol it with --probe-key, or use --probe tls://HOST:PORT")
+	}
+	roots := serverRoots(r.controls)
+	if r.config.KeyDir == "" { // the other certificates are for the agent's tls endpoints
+		r.samples = slices.DeleteFunc(r.samples, keys.lacks)
+		r.controls = slices.DeleteFunc(r.controls, keys.lacks)
+	}
+	r.logsIn = true
+	if r.url == nil {
+		return r.commandLogins(keys), nil
+	}
+	return r.logins(roots, keys), nil
+}
 
 // certificate returns an item's chain with its private key.
 func (s keySet) certificate(it *item) (*tls.Certificate, error) {
@@ -47,9 +101,7 @@ func readKeys(ctx context.Context, dir string) (keySet, error) {
 		if err != nil {
 			continue
 		}
-		if spki, err := x509.MarshalPKIXPublicKey(file.Key.Public()); err == nil {
-			keys[sha256.Sum256(spki)] = file.Key
-		}
+		keys.add(file.Key)
 	}
 	if len(keys) == 0 || len(keys) > wire.MaxSubjectKeys {
 		return nil, fmt.Errorf("--probe-keys: %s has %d unencrypted private keys, but needs 1 to %d", dir, len(keys), wire.MaxSubjectKeys)

@@ -3,7 +3,7 @@
 // A round offers each sample, which the verifier must reject, and then each control, which it should
 // accept. A verifier can reject a sample for many reasons, so a rejection counts only if it repeats on
 // new connections, and the verifier accepts a control that differs in nothing else that matters.
-// Anything unexpected makes the round inconclusive.
+// Anything unexpected makes the round inconclusive. JWTs are paced, so that the verifier keeps serving its users.
 //
 // Threat model: the service and the node that supplies the samples may both be faulty. A Prober connects
 // only to its configured address, without redirects or proxies, and bounds what it reads. It verifies
@@ -14,14 +14,13 @@ package probe
 import (
 	"cmp"
 	"context"
+	"crypto"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/url"
-	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -32,10 +31,6 @@ import (
 )
 
 const (
-	// repeats is how often a verdict must repeat. A worker that gets a quarter of all connections is
-	// then missed in 3 of 1,000 rounds.
-	repeats = 20
-
 	maxErrors      = 3 // samples that fail before a round gives up
 	attemptTimeout = 10 * time.Second
 	roundTimeout   = 30 * time.Minute
@@ -43,17 +38,20 @@ const (
 
 // Config specifies the verifier. Exactly one of URL and Command is set.
 type Config struct {
-	URL     string // http, https, tls or ssh
+	URL     string // http, https, tls or ssh, optionally after the address to connect to: HOST:PORT=URL
 	KeyDir  string // private keys with which to log in to an https URL, or with Command
 	Command string // for sh
 	Log     *slog.Logger
+
+	// Key returns the test identity's private key, or nil if there is none. It is used like KeyDir.
+	Key func() (crypto.Signer, error)
 
 	// Simulate replaces the connections to URL in model tests. It returns whether the service accepts a
 	// sample or control, and if not, whether it gives a revocation as the reason.
 	Simulate func(wire.Sample) (accepts, saysRevoked bool)
 }
 
-// A Prober tests one verifier. Only one Run may be in progress, but Fetch can be called at any time.
+// A Prober tests one verifier. Only one round may be in progress, but Fetch can be called at any time.
 type Prober struct {
 	config  Config
 	url     *url.URL // nil for a command
@@ -64,26 +62,29 @@ type Prober struct {
 	sleep   func(context.Context, time.Duration)
 	pause   time.Duration // before the next SSH connection
 
+	pacer        pacer
+	rejectedKIDs map[string]bool // of the JWTs that an earlier round has shown to be rejected
+
 	warnLogin sync.Once
 }
 
 // New validates the configuration. It does not connect.
 func New(ctx context.Context, c Config) (*Prober, error) {
 	c.Log = cmp.Or(c.Log, slog.Default())
-	p := &Prober{config: c, timeout: attemptTimeout, isLocal: isLoopback, sleep: sleep}
+	p := &Prober{config: c, timeout: attemptTimeout, isLocal: isLoopback, sleep: sleep, pacer: pacer{known: map[string]bool{}}, rejectedKIDs: map[string]bool{}}
 	if (c.URL == "") == (strings.TrimSpace(c.Command) == "") {
 		return nil, errors.New("specify either --probe or --probe-exec")
 	}
 	if c.URL != "" {
 		var err error
-		if p.url, p.address, err = parseURL(c.URL); err != nil {
+		if p.url, p.address, err = parseEndpoint(c.URL); err != nil {
 			return nil, fmt.Errorf("--probe: %w", err)
 		}
 	}
 	if c.KeyDir == "" {
 		return p, nil
 	}
-	if p.url != nil && p.scheme() != "https" {
+	if !p.CanLogIn() {
 		return nil, errors.New("--probe-keys requires an https URL in --probe, or --probe-exec")
 	}
 	if _, err := readKeys(ctx, c.KeyDir); err != nil {
@@ -92,24 +93,9 @@ func New(ctx context.Context, c Config) (*Prober, error) {
 	return p, nil
 }
 
-// parseURL does not quote the URL in errors, because it may contain a password.
-func parseURL(text string) (u *url.URL, address string, err error) {
-	u, err = url.Parse(text)
-	if err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "https", "tls", "ssh"}, u.Scheme) {
-		return nil, "", errors.New("specify a URL such as https://HOST/PATH, tls://HOST:PORT or ssh://HOST")
-	}
-	port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443", "ssh": "22"}[u.Scheme])
-	_, hasPassword := u.User.Password()
-	switch n, err := strconv.ParseUint(port, 10, 16); {
-	case err != nil || n == 0:
-		return nil, "", errors.New("the URL needs a port from 1 to 65535")
-	case hasPassword || u.User != nil && u.Scheme != "ssh":
-		return nil, "", errors.New("the URL must not contain credentials")
-	case (u.Scheme == "tls" || u.Scheme == "ssh") && u.RequestURI() != "/":
-		return nil, "", fmt.Errorf("a %s URL has no path", u.Scheme)
-	}
-	return u, net.JoinHostPort(u.Hostname(), port), nil
-}
+// CanLogIn reports whether the probe of an X.509 CA needs private keys. Fetch then returns only the
+// certificates of those keys.
+func (p *Prober) CanLogIn() bool { return p.url == nil || p.scheme() == "https" }
 
 func (p *Prober) scheme() string {
 	if p.url == nil {
@@ -121,11 +107,11 @@ func (p *Prober) scheme() string {
 // Fetch reads the current samples and controls. It needs the consumer's token.
 func (p *Prober) Fetch(ctx context.Context, c *client.Client, consumer, key, instance string) (*wire.Samples, error) {
 	opts := []client.Option{client.Consistency(wire.Linearizable)}
-	if p.config.KeyDir != "" {
-		keys, err := readKeys(ctx, p.config.KeyDir)
-		if err != nil {
-			return nil, err
-		}
+	keys, err := p.keys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(keys) > 0 {
 		var hashes []string
 		for hash := range keys {
 			hashes = append(hashes, hex.EncodeToString(hash[:]))
@@ -160,15 +146,20 @@ const (
 	revoked                  // the verifier has reported a revocation
 )
 
+// A forgeryError means that the verifier has accepted a forged signature or a self-signed certificate.
+type forgeryError string
+
+func (e forgeryError) Error() string { return string(e) }
+
 // An offer presents one item to the verifier, on a new connection.
 type offer func(context.Context) (verdict, error)
 
 // A protocol checks how the verifier responds to a forgery, and returns the offer for an item.
 type protocol func(context.Context, *item) (offer, error)
 
-// protocolFor returns an error if the configured probe does not suit the key.
-func (p *Prober) protocolFor(ctx context.Context, purpose lifecycle.Purpose, controls []*item) (protocol, error) {
-	scheme, withKeys := p.scheme(), p.config.KeyDir != ""
+// chooseProtocol returns an error if the configured probe does not suit the key.
+func (r *round) chooseProtocol(ctx context.Context) (protocol, error) {
+	p, purpose, scheme, withKeys := r.Prober, r.purpose, r.scheme(), r.config.KeyDir != ""
 	var use string
 	switch {
 	case p.config.Simulate != nil:
@@ -178,13 +169,9 @@ func (p *Prober) protocolFor(ctx context.Context, purpose lifecycle.Purpose, con
 	case purpose.SignsTokens() && strings.HasPrefix(scheme, "http") && !withKeys:
 		return compareSignatures(p.sendToken), nil
 	case purpose == lifecycle.ForCertificate && scheme == "tls":
-		return p.handshakes(serverRoots(controls)), nil
-	case purpose == lifecycle.ForCertificate && withKeys:
-		keys, err := readKeys(ctx, p.config.KeyDir)
-		if scheme == "" {
-			return p.commandLogins(keys), err
-		}
-		return p.logins(serverRoots(controls), keys), err
+		return p.handshakes(serverRoots(r.controls)), nil
+	case purpose == lifecycle.ForCertificate && p.CanLogIn():
+		return r.chooseLoginProtocol(ctx)
 	case purpose == lifecycle.ForSSH && scheme == "ssh":
 		return p.sshQueries, nil
 	case purpose.SignsTokens():
@@ -192,7 +179,7 @@ func (p *Prober) protocolFor(ctx context.Context, purpose lifecycle.Purpose, con
 	case purpose.SignsBytes():
 		use = "--probe-exec without --probe-keys"
 	case purpose == lifecycle.ForCertificate:
-		use = "--probe tls://HOST:PORT, or an https URL with --probe-keys, or --probe-exec with --probe-keys"
+		use = "--probe with a tls or https URL, or --probe-exec"
 	case purpose == lifecycle.ForSSH:
 		use = "--probe ssh://HOST"
 	default:

@@ -5,39 +5,82 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// Run probes the verifier once. It reports an accepted sample even if the round is inconclusive. If the
-// cluster has no control, the report has neither controls nor rejections, and is not inconclusive.
-func (p *Prober) Run(ctx context.Context, s *wire.Samples) *wire.ProbeReport {
-	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
-	defer cancel()
-	r := &round{Prober: p, purpose: s.Purpose, verdicts: map[*item]verdict{}}
-	if err := r.prepare(ctx, s); err != nil {
-		return &wire.ProbeReport{Inconclusive: printable(err.Error())}
+// Hooks let the caller follow a round. Each may be nil.
+type Hooks struct {
+	// Progress receives what the round has shown so far. That is Pending until it has rejections.
+	Progress func(wire.EndpointReport)
+	// BeforeUnknownKID is called before each JWT that can make the service download its keys. An error
+	// prevents that request.
+	BeforeUnknownKID func(context.Context) error
+}
+
+// Probe runs one round. It reports an accepted sample even if the round is inconclusive. If the cluster has
+// no control, the result has neither controls nor rejections, and is not inconclusive.
+func (p *Prober) Probe(ctx context.Context, s *wire.Samples, hooks Hooks) wire.EndpointReport {
+	timeout := roundTimeout
+	if s.Purpose.SignsTokens() {
+		timeout += time.Duration(len(s.Samples)+len(s.Withdrawn)) * paceWindow
 	}
-	if err := r.run(ctx); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	r := &round{Prober: p, hooks: hooks, purpose: s.Purpose, identity: s.TestIdentity, extended: s.Extended, verdicts: map[*item]verdict{}}
+	if err := r.prepare(ctx, s); err != nil {
+		return wire.EndpointReport{Target: p.Target(), Result: wire.ProbeReport{Inconclusive: printable(err.Error())}}
+	}
+	err := r.run(ctx)
+	if err != nil {
 		r.report = wire.ProbeReport{Accepted: r.report.Accepted, Inconclusive: printable(err.Error())}
 		r.details = wire.ProbeDetails{}
 	}
-	if s.Extended {
+	if s.Extended && !r.stopped {
 		r.offerWithdrawn(ctx, s.Withdrawn)
-		r.report.Details = &r.details
 	}
-	return &r.report
+	if len(r.report.Accepted) > 0 || r.acceptsForgery { // the service has changed
+		clear(p.rejectedKIDs)
+	}
+	return r.result()
 }
 
 type round struct {
 	*Prober
-	purpose           lifecycle.Purpose
+	hooks    Hooks
+	purpose  lifecycle.Purpose
+	identity string // "" without a test identity
+	extended bool
+
 	start             protocol
+	logsIn            bool // it presents certificates with their private keys
 	samples, controls []*item
-	verdicts          map[*item]verdict
-	report            wire.ProbeReport
-	details           wire.ProbeDetails
+
+	verdicts         map[*item]verdict
+	checkedControls  bool // see checkControls
+	stopped          bool // after an error, which more JWTs could make worse
+	report           wire.ProbeReport
+	details          wire.ProbeDetails
+	acceptedControls []wire.SampleID
+	acceptsForgery   bool
+}
+
+// result returns what the round has shown. The round only appends to its lists, so they can be shared.
+func (r *round) result() wire.EndpointReport {
+	e := wire.EndpointReport{Target: r.Target(), Result: r.report, AcceptedControls: r.acceptedControls, AcceptsForgery: r.acceptsForgery}
+	if r.extended {
+		e.Result.Details = new(r.details)
+	}
+	return e
+}
+
+// reportAcceptances passes on what the service has accepted, which need not wait for the end of a slow round.
+func (r *round) reportAcceptances() {
+	if r.hooks.Progress != nil {
+		r.hooks.Progress(wire.EndpointReport{Target: r.Target(), Pending: true, Result: wire.ProbeReport{Accepted: r.report.Accepted}, AcceptedControls: r.acceptedControls})
+	}
 }
 
 func (r *round) prepare(ctx context.Context, s *wire.Samples) (err error) {
@@ -47,8 +90,14 @@ func (r *round) prepare(ctx context.Context, s *wire.Samples) (err error) {
 	if r.controls, err = verifyAll(s.Purpose, s.Controls); err != nil {
 		return err
 	}
-	if r.start, err = r.protocolFor(ctx, s.Purpose, r.controls); err != nil {
+	for _, control := range r.controls {
+		control.isControl = true
+	}
+	if r.start, err = r.chooseProtocol(ctx); err != nil {
 		return err
+	}
+	if r.isPaced() {
+		r.start = r.paced(r.start)
 	}
 	if s.Purpose == lifecycle.ForSSH {
 		r.chooseLogins()
@@ -57,26 +106,66 @@ func (r *round) prepare(ctx context.Context, s *wire.Samples) (err error) {
 }
 
 func (r *round) run(ctx context.Context) error {
-	// Samples come first, because a control with a new kid can make the verifier refresh a stale cache.
-	if err := r.offerSamples(ctx, repeats); err != nil {
+	if err := r.offerTestControls(ctx); err != nil {
 		return err
 	}
-	if err := r.offerControls(ctx); err != nil {
-		return err
+	for _, b := range r.batches() {
+		if err := r.runBatch(ctx, b); err != nil {
+			return err
+		}
+		if r.hooks.Progress != nil && len(r.report.Controls) > 0 {
+			r.hooks.Progress(r.result())
+		}
 	}
-	logsIn := r.config.KeyDir != ""
 	switch {
-	case len(r.controls) == 0 && !logsIn: // not the service's fault
+	case len(r.controls) == 0 && !r.logsIn: // not the service's fault
 		r.config.Log.Warn("no rejection can be tested, because the cluster has no control: the key needs an active version, and a CA a valid client or login certificate")
-		return nil
 	case len(r.report.Controls) == 0:
-		return r.noControl(r.purpose)
-	case logsIn: // logins also fail while a service restarts, which may have ended just before the controls
-		if err := r.offerSamples(ctx, 1); err != nil {
+		return r.noControl()
+	}
+	return nil
+}
+
+// offerTestControls comes first, because the cluster waits at most a minute for their acceptance before it
+// revokes one of them.
+func (r *round) offerTestControls(ctx context.Context) error {
+	for _, control := range r.controls {
+		if !control.Test {
+			continue
+		}
+		if err := r.offerControl(ctx, control, r.controlRepeats()); err != nil {
 			return err
 		}
 	}
-	for _, sample := range r.samples {
+	if len(r.acceptedControls) > 0 {
+		r.reportAcceptances()
+	}
+	return nil
+}
+
+func (r *round) runBatch(ctx context.Context, b batch) error {
+	// Samples come first, because a control with a new kid can make the verifier refresh a stale cache.
+	if r.isPaced() { // find every accepted kid before the slow part
+		if err := r.offerSamples(ctx, b.samples, times(1)); err != nil {
+			return err
+		}
+		all := b.repeats
+		b.repeats = func(it *item) int { return all(it) - 1 }
+	}
+	if !r.refusesAllControls() {
+		if err := r.offerSamples(ctx, b.samples, b.repeats); err != nil {
+			return err
+		}
+	}
+	if err := r.offerControls(ctx); err != nil || len(r.report.Controls) == 0 {
+		return err
+	}
+	if r.logsIn { // logins also fail while a service restarts, which may have ended just before the controls
+		if err := r.offerSamples(ctx, b.samples, times(1)); err != nil {
+			return err
+		}
+	}
+	for _, sample := range b.samples {
 		if err := r.conclude(sample); err != nil {
 			return err
 		}
@@ -84,17 +173,29 @@ func (r *round) run(ctx context.Context) error {
 	return nil
 }
 
+// offer is repeat with the round's protocol. It notes the errors that matter beyond one item.
+func (r *round) offer(ctx context.Context, it *item, n int, expected func(verdict) bool) (verdict, error) {
+	v, err := repeat(ctx, r.start, it, n, expected)
+	if _, ok := errors.AsType[forgeryError](err); ok {
+		r.acceptsForgery = true
+	}
+	if err != nil && r.isPaced() {
+		r.stopped = true
+	}
+	return v, err
+}
+
 // offerSamples offers each sample up to n times, unless an earlier offer was not a rejection.
-func (r *round) offerSamples(ctx context.Context, n int) error {
+func (r *round) offerSamples(ctx context.Context, samples []*item, n func(*item) int) error {
 	var errs []error
-	for _, sample := range r.samples {
+	for _, sample := range samples {
 		earlier, offered := r.verdicts[sample]
-		if offered && !earlier.isRejection() {
+		if (offered && !earlier.isRejection()) || n(sample) == 0 {
 			continue
 		}
-		v, err := repeat(ctx, r.start, sample, n, verdict.isRejection)
+		v, err := r.offer(ctx, sample, n(sample), verdict.isRejection)
 		if err != nil {
-			if errs = append(errs, err); len(errs) == maxErrors {
+			if errs = append(errs, err); len(errs) == maxErrors || r.stopped {
 				break
 			}
 			continue
@@ -104,6 +205,9 @@ func (r *round) offerSamples(ctx context.Context, n int) error {
 		}
 		if v.isAcceptance() {
 			r.report.Accepted = append(r.report.Accepted, sample.SampleID)
+			r.reportAcceptances()
+		} else if err := r.checkControls(ctx); err != nil {
+			return err
 		}
 	}
 	if len(errs) > 0 {
@@ -112,18 +216,69 @@ func (r *round) offerSamples(ctx context.Context, n int) error {
 	return nil
 }
 
-func (r *round) offerControls(ctx context.Context) error {
-	n := repeats // a control is proof for a rotation, so every worker must accept it
-	if r.purpose == lifecycle.ForSSH {
-		n = 1 // sshd penalizes each connection
+// checkControls offers the controls of a JWT key once, after the first kid that the service does not know.
+// An error then ends the round, because the service may have reached its limit on downloads.
+func (r *round) checkControls(ctx context.Context) error {
+	if !r.isPaced() || r.checkedControls {
+		return nil
 	}
+	r.checkedControls = true
 	for _, control := range r.controls {
-		v, err := repeat(ctx, r.start, control, n, verdict.isAcceptance)
-		r.verdicts[control] = v
-		switch {
-		case err != nil:
+		v, err := r.offer(ctx, control, 1, verdict.isAcceptance)
+		if err != nil {
 			return err
-		case v.isAcceptance() && !slices.Contains(r.report.Controls, control.KID):
+		}
+		if !v.isAcceptance() {
+			r.verdicts[control] = v
+		}
+	}
+	return nil
+}
+
+// refusesAllControls reports whether no rejection can count in this round. Each JWT is then still offered
+// once, because a service that never reloads refuses the new keys and accepts the revoked ones.
+func (r *round) refusesAllControls() bool {
+	return r.checkedControls && !slices.ContainsFunc(r.controls, func(c *item) bool {
+		v, offered := r.verdicts[c]
+		return !offered || v.isAcceptance()
+	})
+}
+
+func (r *round) controlRepeats() int {
+	if r.purpose == lifecycle.ForSSH {
+		return 1 // sshd penalizes each connection
+	}
+	return repeats // a control is proof for a rotation, so every worker must accept it
+}
+
+// offerControl records the verdict, and the acceptance of a certificate.
+func (r *round) offerControl(ctx context.Context, control *item, n int) error {
+	v, err := r.offer(ctx, control, n, verdict.isAcceptance)
+	if err != nil {
+		return err
+	}
+	r.verdicts[control] = v
+	if v.isAcceptance() && control.cert != nil && !slices.Contains(r.acceptedControls, control.SampleID) {
+		r.acceptedControls = append(r.acceptedControls, control.SampleID)
+	}
+	return nil
+}
+
+// offerControls shows which controls the service accepts after the samples.
+func (r *round) offerControls(ctx context.Context) error {
+	r.checkedControls = r.isPaced()
+	r.report.Controls, r.details.RefusedKeys = nil, nil
+	for _, control := range r.controls {
+		n := r.controlRepeats()
+		if earlier, offered := r.verdicts[control]; offered && earlier.isAcceptance() {
+			n = 1
+		} else if offered && !control.Test { // a test certificate may have come while the service was starting
+			continue
+		}
+		if err := r.offerControl(ctx, control, n); err != nil {
+			return err
+		}
+		if r.verdicts[control].isAcceptance() && !slices.Contains(r.report.Controls, control.KID) {
 			r.report.Controls = append(r.report.Controls, control.KID)
 		}
 	}
@@ -155,9 +310,13 @@ func (r *round) refusesAllControlsOf(kid string) bool {
 // offerWithdrawn runs last and only logs its errors, so that it cannot change the result for a revocation.
 func (r *round) offerWithdrawn(ctx context.Context, samples []wire.Sample) {
 	items, err := verifyAll(r.purpose, samples)
+	n := repeats
+	if r.isPaced() {
+		n = 1
+	}
 	for _, it := range items {
 		var v verdict
-		if v, err = repeat(ctx, r.start, it, repeats, verdict.isRejection); err != nil {
+		if v, err = repeat(ctx, r.start, it, n, verdict.isRejection); err != nil {
 			break
 		}
 		if v.isAcceptance() {
@@ -166,7 +325,7 @@ func (r *round) offerWithdrawn(ctx context.Context, samples []wire.Sample) {
 			r.details.WithdrawnRejected = append(r.details.WithdrawnRejected, it.KID)
 		}
 	}
-	if err != nil {
+	if err != nil && ctx.Err() == nil {
 		r.config.Log.Warn("cannot probe with the withdrawn keys", "err", printable(err.Error()))
 	}
 }
@@ -199,7 +358,9 @@ func (r *round) conclude(sample *item) error {
 	case sample.cert == nil && r.resemblesControl(v):
 		return errors.New("the service responds to a revoked key and its forgery as it does to a trusted key: it must check the signature before the expiry")
 	case !r.showsRevocation(sample):
-		r.config.Log.Warn("a rejected certificate does not count as tested: the service must accept a valid one with the same names, profile and type of key", "serial", sample.Serial)
+		if r.identity == "" || sample.Test { // otherwise a test certificate stands for it
+			r.config.Log.Warn("a rejected certificate does not count as tested: the service must accept a valid one with the same names, profile and type of key", "serial", sample.Serial)
+		}
 		if v.outcome != failed {
 			r.details.Refused = append(r.details.Refused, sample.SampleID)
 		}
@@ -207,6 +368,9 @@ func (r *round) conclude(sample *item) error {
 		r.details.Refused = append(r.details.Refused, sample.SampleID)
 	default:
 		r.report.Rejected = append(r.report.Rejected, sample.SampleID)
+		if r.isPaced() {
+			r.rejectedKIDs[sample.KID] = true
+		}
 	}
 	return nil
 }
@@ -237,11 +401,15 @@ func (r *round) acceptsSampleOf(kid string) bool {
 	return slices.ContainsFunc(r.report.Accepted, func(id wire.SampleID) bool { return id.KID == kid })
 }
 
-func (r *round) noControl(purpose lifecycle.Purpose) error {
+func (r *round) noControl() error {
 	switch {
+	case len(r.controls) == 0 && r.config.KeyDir == "":
+		return errors.New("the cluster has no valid certificate for this machine's probe key: check the test identity with chancery consumer show, and use the context file of the last enrolment")
 	case len(r.controls) == 0:
 		return errors.New("there is no control: add the key of a valid client certificate to --probe-keys")
-	case !purpose.HasSamples():
+	case r.controls[0].Test:
+		return fmt.Errorf("the service refuses the test identity %.64s (%s): admit that name, and check the service's CAs and revocation lists", r.identity, r.verdicts[r.controls[0]].response)
+	case !r.purpose.HasSamples():
 		return fmt.Errorf("the service refuses every valid certificate, such as %s (%s): check its CAs and revocation lists", r.controls[0], r.verdicts[r.controls[0]].response)
 	case r.url == nil:
 		return errors.New("the command rejects every trusted key: it must exit with 0 for a valid signature, even of an expired JWT")

@@ -36,7 +36,7 @@ func compareSignatures(respond responder) protocol {
 			case err != nil:
 				return err
 			case r.success:
-				return errors.New("a forged signature was accepted: probe a URL or command that requires a valid one")
+				return forgeryError("a forged signature was accepted: probe a URL or command that requires a valid one")
 			case forgeries > 0 && r != forged:
 				return errUnstable
 			}
@@ -44,7 +44,10 @@ func compareSignatures(respond responder) protocol {
 			forgeries++
 			return nil
 		}
-		for range 2 {
+		if err := forge(); err != nil {
+			return nil, err
+		}
+		if !it.isToken { // each JWT can cost a download, and an offer detects unstable responses too
 			if err := forge(); err != nil {
 				return nil, err
 			}

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"context"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -49,7 +50,13 @@ func newProber(t *testing.T, c Config) *Prober {
 		t.Fatal(err)
 	}
 	p.timeout = time.Minute
+	p.sleep = func(context.Context, time.Duration) {}
 	return p
+}
+
+// Run returns the result of one round.
+func (p *Prober) Run(ctx context.Context, s *wire.Samples) *wire.ProbeReport {
+	return new(p.Probe(ctx, s, Hooks{}).Result)
 }
 
 // check compares a report with "tested", "accepted", "controls", "nothing", or a part of an inconclusive one's cause.
@@ -136,7 +143,7 @@ func TestJWT(t *testing.T) {
 		"last worker is stale":      {api(current, current, current, current, stale), "accepted"},
 		"first worker is stale":     {api(stale, current, current, current, current), "different responses"},
 		"one worker lacks a key":    {api(current, current, current, current, nil), "the workers have different keys"},
-		"stale at the last request": {after(21, func(w http.ResponseWriter, r *http.Request, n int) { api(current, stale)(w, r, n) }), "accepted"},
+		"stale at the last request": {after(14, api(stale, current)), "accepted"},
 		"rejects everything":        {status(401), "as to a forgery"},
 		"accepts everything":        {status(200), "a forged signature was accepted"},
 		"redirect":                  {status(302), "the service redirects"},

@@ -18,16 +18,59 @@ import (
 // from 15 seconds on refuses all its connections, including those of real users.
 const authFailPenalty = 5 * time.Second
 
-// chooseLogins gives each sample the account of its control, unless the URL specifies one.
+// chooseLogins gives each sample the account of its control, unless the URL specifies one. Test certificates
+// come first, and always use the test identity.
 func (r *round) chooseLogins() {
+	r.controls = slices.DeleteFunc(slices.Clone(r.controls), r.isNeedlessControl)
+	r.samples, r.controls = testsFirst(r.samples), testsFirst(r.controls)
 	for _, it := range slices.Concat(r.controls, r.samples) {
-		it.login = cmp.Or(r.url.User.Username(), it.cert.SSH.ValidPrincipals[0])
+		it.login = it.cert.SSH.ValidPrincipals[0]
+		if !it.Test {
+			it.login = cmp.Or(r.url.User.Username(), it.login)
+		}
 	}
 	for _, sample := range r.samples {
-		if n := slices.IndexFunc(r.controls, func(c *item) bool { return c.cert.Controls(sample.cert) }); n >= 0 {
+		if n := slices.IndexFunc(r.controls, func(c *item) bool { return c.cert.Controls(sample.cert) }); n >= 0 && !sample.Test {
 			sample.login = r.controls[n].login
 		}
 	}
+}
+
+func testsFirst(items []*item) []*item {
+	var tests, others []*item
+	for _, it := range items {
+		if it.Test {
+			tests = append(tests, it)
+		} else {
+			others = append(others, it)
+		}
+	}
+	return append(tests, others...)
+}
+
+// isNeedlessControl reports whether test certificates show everything that a person's certificate could.
+// That person may have no account here, and each failed login adds to the penalty of this address.
+func (r *round) isNeedlessControl(control *item) bool {
+	hasTest := func(items []*item, kid string) bool {
+		return slices.ContainsFunc(items, func(it *item) bool { return it.Test && it.KID == kid })
+	}
+	if control.Test || !hasTest(r.controls, control.KID) {
+		return false
+	}
+	return !slices.ContainsFunc(r.samples, func(sample *item) bool {
+		return control.cert.Controls(sample.cert) && !hasTest(r.controls, sample.KID) && !hasTest(r.samples, sample.KID)
+	})
+}
+
+// sshRepeats is 1 for a sample without a control, because only its acceptance can show something.
+func (r *round) sshRepeats(sample *item) int {
+	switch {
+	case !slices.ContainsFunc(r.controls, func(c *item) bool { return c.controls(sample) }):
+		return 1
+	case r.identity != "":
+		return sshTestRepeats
+	}
+	return repeats
 }
 
 // sshQueries is the protocol for ssh URLs. It asks whether the server would accept a certificate
@@ -58,7 +101,7 @@ func (p *Prober) sshQueries(_ context.Context, it *item) (offer, error) {
 		}
 		switch {
 		case err == nil:
-			return verdict{}, errors.New("the server lets anyone log in without a key")
+			return verdict{}, forgeryError("the server lets anyone log in without a key")
 		case v.outcome == unclear:
 			return verdict{}, fmt.Errorf("sshd must allow public keys, MaxAuthTries 2 and this address (PerSourcePenaltyExemptList): %w", err)
 		}

@@ -109,14 +109,14 @@ func (p *Prober) withClientCertificate(ctx context.Context, roots *x509.CertPool
 	return use(client)
 }
 
-var errNotTLS = errors.New("the service does not respond to a TLS handshake: check the port; if it starts TLS within its own protocol, as PostgreSQL does, run its client with --probe-exec and --probe-keys")
+var errNotTLS = errors.New("the service does not respond to a TLS handshake: check the port; if it starts TLS within its own protocol, as PostgreSQL does, run its client with --probe-exec")
 
 func isNotTLS(err error) bool {
 	_, otherProtocol := errors.AsType[tls.RecordHeaderError](err)
 	return otherProtocol || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
-var errNoAlert = errors.New("the service does not reject an untrusted certificate during the handshake: use --probe-keys, with an https URL or with its client in --probe-exec")
+var errNoAlert = errors.New("the service does not reject an untrusted certificate during the handshake: use an https URL, or its client in --probe-exec, and enrol with --probe-key or pass --probe-keys")
 
 // handshakes returns the protocol for tls URLs. It presents certificates without their private keys, so
 // every handshake fails. A server that trusts the certificate proceeds to the signature, and so sends
@@ -177,7 +177,7 @@ func (p *Prober) logins(roots *x509.CertPool, keys keySet) protocol {
 		case err != nil && !closes && !isAlert(err):
 			return nil, explainTLS(err)
 		case refusal/100 == 2:
-			return nil, errors.New("the service accepts a self-signed certificate: probe a URL that requires a trusted one")
+			return nil, forgeryError("the service accepts a self-signed certificate: probe a URL that requires a trusted one")
 		}
 		return func(ctx context.Context) (verdict, error) {
 			status, err := try(ctx, cert)

@@ -25,7 +25,8 @@ type agent struct {
 	files        *installer
 	reporter     *reporter
 	savePosition func()
-	missedPoll   bool // a poll has failed since the last trust set was received
+	digest       string // of the last trust set that was received
+	missedPoll   bool   // a poll has failed since the last trust set was received
 
 	// encode returns --out for a trust set. It is nil unless that file has public keys. With an error,
 	// it may still return a text, which is installed but not reported.
@@ -61,6 +62,9 @@ func (a *agent) runOnce(ctx context.Context) (*outcome, error) {
 		errKeys = a.useTrustSet(ctx, claims)
 	}
 	errInstall := errors.Join(errLists, errKeys)
+	if p := a.reporter.probes; p != nil {
+		defer p.stop()
+	}
 	result, err := a.reporter.step(ctx)
 	if result == nil {
 		if errInstall == nil && err != nil && a.files.out != "" {
@@ -118,6 +122,10 @@ func (a *agent) usePoll(ctx context.Context, claims *wire.TrustSetClaims, failed
 // useTrustSet installs a trust set, and repairs the files. If the format has no public keys, a new set
 // only wakes the reporter.
 func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) error {
+	if p := a.reporter.probes; p != nil && a.digest != "" && a.digest != claims.Digest {
+		p.interrupt()
+	}
+	a.digest = claims.Digest
 	var text []byte
 	var kids []string
 	var errEncode error

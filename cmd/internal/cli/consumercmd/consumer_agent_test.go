@@ -26,6 +26,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/crlupdate"
+	"github.com/chancery-project/chancery/cmd/internal/probe"
 	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -114,11 +115,15 @@ func (a *testAgent) Fetch(context.Context, *client.Client, string, string, strin
 	return samples, nil
 }
 
-func (a *testAgent) Run(ctx context.Context, _ *wire.Samples) (result *wire.ProbeReport) {
+func (a *testAgent) Target() string { return "tls://edge:443" }
+func (a *testAgent) CanLogIn() bool { return false }
+
+func (a *testAgent) Probe(ctx context.Context, _ *wire.Samples, _ probe.Hooks) wire.EndpointReport {
 	var takes time.Duration
-	a.locked(func() { result, takes, a.probes = new(a.result), a.probeTime, a.probes+1 })
+	report := wire.EndpointReport{Target: a.Target()}
+	a.locked(func() { report.Result, takes, a.probes = a.result, a.probeTime, a.probes+1 })
 	sleepUntil(ctx, time.Now().Add(takes))
-	return result
+	return report
 }
 
 // install installs a KRL version, with a file that contains it.
@@ -283,7 +288,7 @@ func TestAgentReportsSetThatChangedBack(t *testing.T) {
 func TestFleetSpacesSampleRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAgent(t)
-		a.expect, a.reporter.probes = 10_000, &probeSchedule{prober: a}
+		a.expect, a.reporter.probes = 10_000, newProbeSchedule(a)
 		go a.reporter.run(t.Context())
 		a.mustInstall(1)
 		a.after(time.Hour, 1)
@@ -334,7 +339,7 @@ func TestAgentWithReleasedNode(t *testing.T) {
 		if result, err := a.reporter.step(t.Context()); result == nil {
 			t.Errorf("the ignored KRL version was not sent again: %v", err)
 		}
-		a.reporter.probes = &probeSchedule{prober: a}
+		a.reporter.probes = newProbeSchedule(a)
 		if _, err := a.reporter.step(t.Context()); err == nil {
 			t.Error("the files were reported without the probe")
 		}
@@ -344,7 +349,7 @@ func TestAgentWithReleasedNode(t *testing.T) {
 func TestProbeSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAgent(t)
-		a.reporter.probes = &probeSchedule{prober: a}
+		a.reporter.probes = newProbeSchedule(a)
 		probesAfter := func(d time.Duration) (n int) {
 			time.Sleep(d)
 			a.locked(func() { n, a.probes = a.probes, 0 })
@@ -387,14 +392,14 @@ func TestProbeSchedule(t *testing.T) {
 func TestWhichProbesDelayARotation(t *testing.T) {
 	refuses := &wire.ProbeReport{Controls: []string{"old"}, Details: &wire.ProbeDetails{RefusedKeys: []string{"new"}}}
 	for name, c := range map[string]struct {
-		schedule probeSchedule
+		schedule *probeSchedule
 		delays   bool
 	}{
-		"refuses the key": {probeSchedule{hasKeyControls: true, result: refuses}, true},
-		"older cluster":   {probeSchedule{hasKeyControls: true, result: &wire.ProbeReport{Controls: refuses.Controls}}, true},
-		"pem":             {probeSchedule{hasKeyControls: true, result: refuses, readsOneKey: true}, false},
-		"inconclusive":    {probeSchedule{hasKeyControls: true, result: &wire.ProbeReport{Inconclusive: "timeout"}}, false},
-		"SSH CA":          {probeSchedule{result: &wire.ProbeReport{Controls: refuses.Controls}}, false},
+		"refuses the key": {&probeSchedule{hasKeyControls: true, result: refuses}, true},
+		"older cluster":   {&probeSchedule{hasKeyControls: true, result: &wire.ProbeReport{Controls: refuses.Controls}}, true},
+		"pem":             {&probeSchedule{hasKeyControls: true, result: refuses, readsOneKey: true}, false},
+		"inconclusive":    {&probeSchedule{hasKeyControls: true, result: &wire.ProbeReport{Inconclusive: "timeout"}}, false},
+		"SSH CA":          {&probeSchedule{result: &wire.ProbeReport{Controls: refuses.Controls}}, false},
 	} {
 		req := &wire.ConfirmTrustSet{Challenge: "c", Verified: map[string][]int{"new": {1}}, Probe: c.schedule.result}
 		c.schedule.complete(req)

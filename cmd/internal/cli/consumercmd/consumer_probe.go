@@ -1,52 +1,138 @@
 package consumercmd
 
 import (
+	"crypto"
+	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/probe"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 const probeHelp = `
 
-			A probe tests the running service. It offers samples of revoked keys and certificates, and
-			controls of trusted ones. None of them is a credential, and all look like failed logins. It
-			runs after each change, and hourly. A rotation waits while the service refuses the new key
-			and accepts another, except with --format=pem.
+			A probe tests that the running service rejects what is revoked, and accepts what is not. It
+			runs after each change, and hourly, and looks like failed logins. Repeat --probe and
+			--probe-exec for up to 64 endpoints; the machine is tested only if all of them are. To
+			connect to another address than the URL's host, put it first, as in
+			127.0.0.1:8443=https://www.example.com/. A rotation waits while the service refuses the new
+			key and accepts another, except with --format=pem.
 
-			For JWTs, --probe is an http or https URL that requires a bearer token, and whose errors
-			distinguish an expired token from a bad signature. For a CA, it is tls://HOST:PORT or
-			ssh://[USER@]HOST[:PORT]. nginx and Node.js report an untrusted certificate only after the
-			handshake: give them an https URL that responds with 200, and put the private keys of a
-			revoked and a valid certificate in --probe-keys. A TLS server's certificate is verified
+			For JWTs, --probe is an http or https URL that requires a bearer token. The probe sends at
+			most 12 tokens a minute with a key ID that the service may not know, and none while the key
+			has no active version.
+
+			For a CA, --probe is tls://HOST:PORT or ssh://[USER@]HOST[:PORT], which need no private key.
+			nginx and Node.js report an untrusted certificate only after the handshake: give them an
+			https URL that responds with 200. That probe logs in as the consumer's test identity, with
+			the key from 'chancery consumer enrol --probe-key'. A TLS server's certificate is verified
 			unless its address is a loopback address. An SSH host key is not.
 
-			The --probe-exec command must exit with 0 only for a valid signature. The directory
-			CHANCERY_TEST has the files message and signature, and for JWTs an expired token. It has no
-			public key: the command must use the verifier's own.
-
 			For an X.509 CA, the --probe-exec command is the service's own client, such as psql. It must
-			log in with cert.pem and key.pem in CHANCERY_TEST, and exit with 0 only if that succeeds. Put
-			the keys of a revoked and a valid certificate with the same names in --probe-keys.`
+			log in with cert.pem and key.pem in the directory CHANCERY_TEST, and exit with 0 only if that
+			succeeds. It needs the probe key too.
+
+			For other keys, the --probe-exec command must exit with 0 only for a valid signature.
+			CHANCERY_TEST has the files message and signature, and for JWTs an expired token. It has no
+			public key: the command must use the verifier's own.`
 
 func probeFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.String("probe", "test that the service at `URL` rejects what is revoked: http, https, tls or ssh"),
+		cmdutil.StringSlice("probe", "test that the service at `[ADDRESS=]URL` rejects what is revoked: http, https, tls or ssh"),
 		cmdutil.String("probe-keys", "log in with the certificates of the private keys in `DIR`; use with an https --probe or --probe-exec"),
-		cmdutil.String("probe-exec", "test that the shell `COMMAND` fails for revoked keys or certificates"),
+		cmdutil.StringSlice("probe-exec", "test that the shell `COMMAND` fails for revoked keys or certificates"),
 	}
 }
 
-// newProber returns nil if no probe is configured.
-func newProber(s *cmdutil.Session) (*probe.Prober, error) {
-	c := probe.Config{URL: s.String("probe"), KeyDir: s.String("probe-keys"), Command: s.String("probe-exec")}
-	if c.URL == "" && c.KeyDir == "" && c.Command == "" {
+// newProbes returns nil if no probe is configured.
+func newProbes(s *cmdutil.Session) (*probeSchedule, error) {
+	var configs []probe.Config
+	for _, url := range s.StringSlice("probe") {
+		configs = append(configs, probe.Config{URL: url})
+	}
+	for _, command := range s.StringSlice("probe-exec") {
+		configs = append(configs, probe.Config{Command: command})
+	}
+	switch {
+	case len(configs) == 0 && s.String("probe-keys") != "":
+		return nil, cmdutil.Usagef("specify either --probe or --probe-exec")
+	case len(configs) == 0:
 		return nil, nil
+	case len(configs) > lifecycle.MaxEndpoints:
+		return nil, cmdutil.Usagef("one agent can probe at most %d endpoints: start another, with its own --instance", lifecycle.MaxEndpoints)
 	}
-	c.Log = slog.New(slog.NewTextHandler(s.ErrOut, nil))
-	p, err := probe.New(s.Ctx, c)
-	if err != nil {
-		return nil, cmdutil.Usagef("%v", err)
+	log := slog.New(slog.NewTextHandler(s.ErrOut, nil))
+	var probers []sampleProber
+	for _, c := range configs {
+		c.KeyDir, c.Log = s.String("probe-keys"), log
+		c.Key = func() (crypto.Signer, error) { return contextProbeKey(s) }
+		p, err := probe.New(s.Ctx, c)
+		if err != nil {
+			return nil, cmdutil.Usagef("%v", err)
+		}
+		if slices.ContainsFunc(probers, func(other sampleProber) bool { return other.Target() == p.Target() }) {
+			return nil, cmdutil.Usagef("two probes are both named %q: remove or change one", p.Target())
+		}
+		probers = append(probers, p)
 	}
-	return p, nil
+	schedule := newProbeSchedule(probers...)
+	schedule.readsOneKey = s.String("format") == formatPEM
+	return schedule, nil
+}
+
+func passed(p *wire.ProbeReport) bool { return p.Inconclusive == "" && len(p.Accepted) == 0 }
+
+// keptKeys returns the withdrawn kids that the service has accepted.
+func keptKeys(p *wire.ProbeReport) []string {
+	if p.Details == nil {
+		return nil
+	}
+	return p.Details.WithdrawnAccepted
+}
+
+func isPending(p *wire.ProbeReport) bool {
+	return slices.ContainsFunc(p.Endpoints, func(e wire.EndpointReport) bool { return e.Pending })
+}
+
+// describeProbe names the endpoints that have failed, if there are several.
+func describeProbe(p *wire.ProbeReport) string {
+	var failures []string
+	for _, e := range p.Endpoints {
+		if len(p.Endpoints) > 1 && !passed(&e.Result) {
+			failures = append(failures, e.Target+": "+describeProbe(&e.Result))
+		}
+	}
+	var accepted []string
+	for _, id := range p.Accepted {
+		if id.Serial != "" {
+			accepted = append(accepted, "certificate "+id.Serial)
+		} else {
+			accepted = append(accepted, "key "+id.KID)
+		}
+	}
+	switch {
+	case len(failures) > 0:
+		return strings.Join(failures, "; ")
+	case len(accepted) > 0:
+		return "the verifier accepts what is revoked: " + strings.Join(accepted, ", ")
+	case p.Inconclusive != "":
+		return "inconclusive: " + p.Inconclusive
+	case len(p.Controls) == 0:
+		return "not tested: the cluster has no valid key or certificate to offer as a control"
+	}
+	text := fmt.Sprintf("%d revoked samples rejected, %d trusted keys accepted", len(p.Rejected), len(p.Controls))
+	if p.Details != nil && len(p.Details.RefusedKeys) > 0 {
+		text += fmt.Sprintf(", %d refused", len(p.Details.RefusedKeys))
+	}
+	if len(p.Endpoints) > 1 {
+		text += fmt.Sprintf(", at %d endpoints", len(p.Endpoints))
+	}
+	if kept := keptKeys(p); len(kept) > 0 {
+		text += "; it still accepts withdrawn keys: " + strings.Join(kept, ", ")
+	}
+	return text
 }

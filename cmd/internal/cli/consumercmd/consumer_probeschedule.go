@@ -2,137 +2,356 @@ package consumercmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/probe"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 const (
-	// reloadDelay is the time for an asynchronous reload, such as that of nginx.
-	reloadDelay = 500 * time.Millisecond
-	// quickProbe is the longest probe that can have been too early for such a reload.
-	quickProbe = 5 * time.Second
-	// Probes look like failed logins, so one that fails is repeated less and less often.
-	firstProbeBackoff = time.Second
-	maxProbeBackoff   = 5 * time.Minute
-	// maxControlBackoff is longer, because a verifier may never accept some trusted keys.
-	maxControlBackoff = probeInterval
-	// probeInterval is how long a change of the service alone can go unnoticed.
-	probeInterval = time.Hour
-	// maxAbandoned limits the consecutive probes that a change may cancel, so that a slow probe still
-	// leads to reports during continuous revocations.
-	maxAbandoned = 3
+	// probeWait is how long a report waits for running probes, so that most changes cause only one report.
+	probeWait = 3 * time.Second
+	// testPollInterval is how soon a small fleet notices a new test certificate, whatever --every is.
+	testPollInterval = 10 * time.Second
+	// publishDelay lets every node apply a change of the JWKS before a probe makes a service download it.
+	publishDelay = 500 * time.Millisecond
 )
 
 // A sampleProber is a *probe.Prober, except in tests.
 type sampleProber interface {
+	Target() string
+	CanLogIn() bool
 	Fetch(ctx context.Context, c *client.Client, consumer, key, instance string) (*wire.Samples, error)
-	Run(ctx context.Context, samples *wire.Samples) *wire.ProbeReport
+	Probe(ctx context.Context, samples *wire.Samples, hooks probe.Hooks) wire.EndpointReport
 }
 
-// A probeSchedule has the last probe's result, and decides when to probe again.
+// A probeSchedule decides when to probe each endpoint, and has the results. Each round has its own
+// goroutine, so that a slow endpoint delays no other.
 type probeSchedule struct {
-	prober sampleProber
+	endpoints []*endpoint
+	fetcher   sampleProber // its samples suit all endpoints
 	// readsOneKey means that the service gets a new key only at its activation, so a rotation must not
 	// wait until it accepts that key.
 	readsOneKey bool
+	// wakeReporter is set if rounds may continue after a report. It is nil with --once.
+	wakeReporter func()
 
-	result         *wire.ProbeReport
-	generation     uint64    // of the files that were loaded before the probe
-	digest         string    // of its samples
-	at             time.Time // when it ended
-	retryAt        time.Time // when to probe again without a change
-	hasKeyControls bool      // its controls were signatures, not certificates
-	backoff        time.Duration
-	abandoned      int
+	// Only the reporter uses these.
+	result         *wire.ProbeReport // the last that probe has returned, without ages
+	ended          []time.Time       // when the round of each endpoint in result ended
+	hasKeyControls bool              // the controls are signatures, not certificates
+	trustSet       trustSetID        // when the samples were last fetched
+	fetchAt        time.Time         // when to fetch them again without a change
+	pollAt         time.Time         // when to wake for that; zero if --every suffices
+	pausedSince    time.Time
 
-	trustSet trustSetID // when the samples were last fetched
-	fetchAt  time.Time  // when to fetch them again without a change
+	// mu guards the endpoints, their rounds and these fields. Only the reporter writes these.
+	mu         sync.Mutex
+	samples    *wire.Samples
+	input      probeInput
+	graceUntil time.Time
+	changed    chan struct{} // signals the progress or end of a round
+
+	// checking is held during the request of checkSamples, so that all endpoints share it.
+	checking      sync.Mutex
+	checkedAt     time.Time
+	checkedDigest string
 }
 
-// isDue reports whether to probe although nothing has changed. A renewal needs a recent result.
-func (p *probeSchedule) isDue(renewAt time.Time) bool {
-	now := time.Now()
-	if !p.retryAt.IsZero() && !now.Before(p.retryAt) {
-		return true
+func newProbeSchedule(probers ...sampleProber) *probeSchedule {
+	p := &probeSchedule{fetcher: probers[0], changed: make(chan struct{}, 1)}
+	for _, prober := range probers {
+		p.endpoints = append(p.endpoints, &endpoint{prober: prober})
+		if !prober.CanLogIn() {
+			p.fetcher = prober
+		}
 	}
-	return !now.Before(renewAt) && (p.at.Before(renewAt) || now.Sub(p.at) > maxProbeBackoff)
+	return p
 }
 
-// probe returns a result that is newer than the files, for the current samples. It
-// returns nil after an error, and if a change has made the running probe obsolete.
+// update changes a round, and tells the reporter.
+func (p *probeSchedule) update(edit func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	edit()
+	select {
+	case p.changed <- struct{}{}:
+	default:
+	}
+	if p.runsInBackground() {
+		p.wakeReporter()
+	}
+}
+
+// runsInBackground reports whether a report may precede the end of a round. An older cluster could not
+// distinguish that from a finished probe. The caller holds p.mu.
+func (p *probeSchedule) runsInBackground() bool { return p.wakeReporter != nil && p.samples.ByEndpoint }
+
+// probe starts the rounds that are due, and returns what is known for the files and the current samples.
+// It returns nil after an error, and if the files have changed meanwhile.
 func (r *reporter) probe(ctx context.Context, files contents) (*wire.ProbeReport, error) {
-	p, generation := r.probes, files.generation
-	reloaded := generation != p.generation
-	if !reloaded && files.trustSet == p.trustSet && time.Now().Before(p.fetchAt) && !p.isDue(r.renewAt) {
-		return p.result, nil
+	p := r.probes
+	for {
+		if err := r.refreshSamples(ctx, files); err != nil {
+			return nil, err
+		}
+		p.cancelRounds(p.isObsolete)
+		p.startDueRounds(ctx, r.renewAt, r.checkSamples)
+		if !r.awaitRounds(ctx) {
+			p.fetchAt = time.Time{}
+			r.files.notify()
+			return nil, ctx.Err()
+		}
+		if p.collect() {
+			return p.result, nil
+		}
+		p.fetchAt = time.Time{} // a round was canceled, because its samples may have changed
+		if !sleepUntil(ctx, time.Now().Add(publishDelay)) {
+			return nil, ctx.Err()
+		}
 	}
-	p.fetchAt = time.Time{} // until there is a result for the new samples
+}
+
+// refreshSamples fetches the samples after a change, before a round, and at each poll.
+func (r *reporter) refreshSamples(ctx context.Context, files contents) error {
+	p, isFirst := r.probes, r.probes.samples == nil
+	reloaded := files.generation != p.input.generation
+	newKeys := files.trustSet != p.trustSet
+	if !isFirst && !reloaded && !newKeys && time.Now().Before(p.fetchAt) && !p.isDue(r.renewAt) {
+		return nil
+	}
+	p.fetchAt = time.Time{}
 	samples, err := r.fetchSamples(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	p.trustSet = files.trustSet
-	if p.result == nil || reloaded || samples.Digest != p.digest {
-		p.backoff = firstProbeBackoff
-	} else if !p.isDue(r.renewAt) {
-		p.fetchAt = time.Now().Add(r.sampleInterval())
-		return p.result, nil
+	newSamples := !isFirst && samples.Digest != p.input.digest
+	if newSamples && samples.Purpose.SignsTokens() && samples.Paused == "" {
+		sleepUntil(ctx, time.Now().Add(publishDelay))
 	}
-	round, cancel := context.WithCancel(ctx)
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	defer cancel()
-	if p.result != nil && p.abandoned < maxAbandoned { // never with --once
-		watching.Go(func() {
-			r.awaitObsolete(round, generation, samples.Digest)
-			cancel()
-		})
+	now := time.Now()
+	p.trustSet, p.fetchAt, p.hasKeyControls = files.trustSet, now.Add(r.sampleInterval()), samples.Purpose.HasSamples()
+	p.schedulePoll(samples, r.sampleInterval())
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// A test certificate is a sample before the agent has downloaded the list that revokes it.
+	awaitsList := newSamples && r.files.out != "" && slices.ContainsFunc(samples.Samples, func(s wire.Sample) bool { return s.Test })
+	if (reloaded && r.files.reload != nil) || awaitsList {
+		p.graceUntil = now.Add(reloadGrace)
 	}
-	began := time.Now()
-	result := p.prober.Run(round, samples)
-	if reloaded && r.files.reload != nil && !passed(result) && time.Since(began) < quickProbe && sleepUntil(round, time.Now().Add(reloadDelay)) {
-		result = p.prober.Run(round, samples)
-	}
-	if round.Err() != nil {
-		p.abandoned++
-		r.files.notify()
-		return nil, ctx.Err()
-	}
-	p.result, p.generation, p.digest, p.abandoned = result, generation, samples.Digest, 0
-	p.at = time.Now()
-	p.retryAt = p.at.Add(jitter(probeInterval))
-	p.hasKeyControls = samples.Purpose.HasSamples()
-	// A verifier may need time to learn a new key, and a rotation waits for that.
-	if !passed(result) || len(keptKeys(result)) > 0 || slices.ContainsFunc(samples.Controls, func(c wire.Sample) bool { return !slices.Contains(result.Controls, c.KID) }) {
-		delay := min(p.backoff, maxControlBackoff)
-		if !passed(result) {
-			delay = min(delay, maxProbeBackoff)
-		}
-		p.retryAt, p.backoff = p.at.Add(jitter(delay)), 2*delay
-	}
-	return result, nil
+	p.samples, p.input = samples, probeInput{files.generation, samples.Digest}
+	return nil
 }
 
-// complete adds the age of the last result to its report, and removes the proofs that it contradicts. The
-// agent verifies canaries with its own copy of the keys, which shows nothing about the service.
-func (p *probeSchedule) complete(req *wire.ConfirmTrustSet) {
-	if p.result.Details != nil {
-		report, details := *p.result, *p.result.Details
-		details.AgeMS = uint32(min(time.Since(p.at).Milliseconds(), math.MaxUint32))
-		if p.readsOneKey {
-			details.RefusedKeys = nil
-		}
-		report.Details = &details
-		req.Probe = &report
+// schedulePoll covers the changes of samples that change no file: the end of a pause, and a new test certificate.
+func (p *probeSchedule) schedulePoll(samples *wire.Samples, least time.Duration) {
+	now := time.Now()
+	if samples.Paused == "" {
+		p.pausedSince = time.Time{}
+	} else if p.pausedSince.IsZero() {
+		p.pausedSince = now
 	}
-	if p.hasKeyControls && !p.readsOneKey && len(p.result.Controls) > 0 {
+	switch {
+	case samples.Paused != "":
+		p.pollAt = now.Add(max(now.Sub(p.pausedSince), time.Second, least))
+	case samples.TestIdentity != "":
+		p.pollAt = now.Add(max(jitter(testPollInterval), least))
+	default:
+		p.pollAt = time.Time{}
+	}
+}
+
+// sampleInterval limits a fleet to 100 requests for samples a second, each of which involves the leader.
+func (r *reporter) sampleInterval() time.Duration { return listSpacing * r.window() }
+
+// fetchSamples may be called concurrently. Paused is set in its result if no round may run.
+func (r *reporter) fetchSamples(ctx context.Context) (*wire.Samples, error) {
+	samples, err := r.probes.fetcher.Fetch(ctx, r.follower.Client, r.follower.Consumer, r.follower.Key, r.follower.Instance)
+	if err != nil {
+		return nil, fmt.Errorf("fetch the samples for the probe: %w", err)
+	}
+	if samples.Purpose.SignsTokens() && len(samples.Controls) == 0 { // the JWKS may be empty, and an older node does not report that
+		samples.Paused = "the key has no published version to compare with"
+	}
+	if samples.Paused != "" {
+		samples.Digest += " paused"
+		samples.Samples, samples.Withdrawn = nil, nil
+		// Without files, only a control can prove the next version, whose activation waits for that. It is
+		// in the JWKS, so it does no more than a user's token.
+		if r.files.out == "" && len(samples.Controls) > 0 {
+			samples.Paused = ""
+		}
+	}
+	return samples, nil
+}
+
+var errNewSamples = errors.New("the samples have changed")
+
+// checkSamples fails unless the samples of a JWT key still have a digest. It closes most of the gap in
+// which a replacement can empty the JWKS during a paced round; interrupt covers large fleets.
+func (r *reporter) checkSamples(ctx context.Context, digest string) error {
+	p := r.probes
+	p.checking.Lock()
+	defer p.checking.Unlock()
+	if time.Since(p.checkedAt) >= r.sampleInterval() || p.checkedAt.IsZero() || p.checkedDigest != digest {
+		samples, err := r.fetchSamples(ctx)
+		if err != nil {
+			return err
+		}
+		p.checkedAt, p.checkedDigest = time.Now(), samples.Digest
+	}
+	if p.checkedDigest != digest {
+		return errNewSamples
+	}
+	return nil
+}
+
+// interrupt cancels the rounds of a JWT key, whose JWKS has changed. Any goroutine may call it.
+func (p *probeSchedule) interrupt() {
+	p.cancelRounds(func(e *endpoint) bool { return e.round.samples.Purpose.SignsTokens() })
+}
+
+// isObsolete reports whether to cancel an endpoint's round. Only the round of a CA may outlast a change;
+// see endpoint.current. The caller holds p.mu.
+func (p *probeSchedule) isObsolete(e *endpoint) bool {
+	return e.round.input != p.input && (e.abandoned < maxAbandoned || p.hasKeyControls)
+}
+
+// cancelRounds cancels the running rounds that match, and waits for their end.
+func (p *probeSchedule) cancelRounds(matches func(*endpoint) bool) {
+	var canceled []*probeRound
+	p.mu.Lock()
+	for _, e := range p.endpoints {
+		if e.round != nil && matches(e) {
+			e.round.cancel()
+			canceled = append(canceled, e.round)
+		}
+	}
+	p.mu.Unlock()
+	for _, round := range canceled {
+		<-round.done
+	}
+}
+
+// stop cancels all rounds.
+func (p *probeSchedule) stop() { p.cancelRounds(func(*endpoint) bool { return true }) }
+
+func (p *probeSchedule) isDue(renewAt time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.samples.Paused == "" && slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.isDue(p.input, renewAt) })
+}
+
+func (p *probeSchedule) startDueRounds(ctx context.Context, renewAt time.Time, check func(context.Context, string) error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, e := range p.endpoints {
+		if p.samples.Paused == "" && e.isDue(p.input, renewAt) {
+			p.start(ctx, e, check)
+		}
+	}
+}
+
+// events returns the times at which the reporter must call probe.
+func (p *probeSchedule) events() []time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	times := []time.Time{p.pollAt}
+	for _, e := range p.endpoints {
+		times = append(times, e.retryAt)
+	}
+	return times
+}
+
+// awaitRounds waits until it is time to report. It returns false if the files or samples have changed, or
+// ctx has ended.
+func (r *reporter) awaitRounds(ctx context.Context) bool {
+	p, began := r.probes, time.Now()
+	checkSamplesAt := began.Add(max(r.every, r.sampleInterval(), quickProbe))
+	for {
+		p.mu.Lock()
+		running := slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.round != nil })
+		// Until a retry has ended, correct files would hide that the service has just accepted a sample.
+		retrying := slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.round != nil && e.round.isRetrying })
+		mayAbandon := p.wakeReporter != nil && slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.round != nil && e.abandoned < maxAbandoned })
+		inBackground := p.runsInBackground()
+		p.mu.Unlock()
+		switch waited := time.Since(began); {
+		case ctx.Err() != nil:
+			return false
+		case !running, inBackground && waited >= probeWait && (!retrying || waited >= reloadGrace+probeWait):
+			return true
+		}
+		select {
+		case <-ctx.Done():
+		case <-p.changed:
+		case <-time.After(time.Second):
+			if !mayAbandon {
+				continue
+			}
+			if files, err := r.files.loaded(); err != nil || files.generation != p.input.generation {
+				return false
+			}
+			if !inBackground && time.Now().After(checkSamplesAt) {
+				checkSamplesAt = time.Now().Add(max(r.every, r.sampleInterval(), quickProbe))
+				if samples, err := r.fetchSamples(ctx); err == nil && samples.Digest != p.input.digest {
+					return false
+				}
+			}
+		}
+	}
+}
+
+// collect combines the endpoints' results in p.result. It returns false if one is missing that cannot be pending.
+func (p *probeSchedule) collect() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	paused := p.samples.Paused != ""
+	reports, ended := make([]wire.EndpointReport, len(p.endpoints)), make([]time.Time, len(p.endpoints))
+	for n, e := range p.endpoints {
+		switch result := e.current(p.input); {
+		case result != nil:
+			reports[n], ended[n] = result.EndpointReport, result.at
+		case paused || p.runsInBackground():
+			reports[n] = wire.EndpointReport{Target: e.prober.Target(), Pending: true}
+			if e.result != nil && !p.samples.ByEndpoint { // an older cluster would conclude that the probe works again
+				reports[n].Result.Inconclusive = e.result.Result.Inconclusive
+			}
+		default:
+			return false
+		}
+	}
+	p.result, p.ended = probe.Combine(reports), ended
+	if p.samples.ByEndpoint {
+		p.result.Endpoints = reports
+	}
+	return true
+}
+
+// complete adds the ages of the last results to their report, and removes the proofs that they contradict.
+// The agent verifies canaries with its own copy of the keys, which shows nothing about the service.
+func (p *probeSchedule) complete(req *wire.ConfirmTrustSet) {
+	report := *p.result
+	report.Endpoints = slices.Clone(report.Endpoints)
+	oldest := time.Now()
+	for n, at := range p.ended {
+		if !at.IsZero() && at.Before(oldest) {
+			oldest = at
+		}
+		if report.Endpoints != nil {
+			p.completeDetails(&report.Endpoints[n].Result, at)
+		}
+	}
+	p.completeDetails(&report, oldest)
+	req.Probe = &report
+	if p.hasKeyControls && !p.readsOneKey && p.replacesCanaries() {
 		req.Verified = nil // the accepted controls are the proofs
 		if len(req.VerifiedAlgorithm) == 0 {
 			req.Challenge = ""
@@ -140,62 +359,20 @@ func (p *probeSchedule) complete(req *wire.ConfirmTrustSet) {
 	}
 }
 
-// keptKeys returns the withdrawn kids that the service has accepted.
-func keptKeys(p *wire.ProbeReport) []string {
-	if p.Details == nil {
-		return nil
-	}
-	return p.Details.WithdrawnAccepted
+// replacesCanaries reports whether a probe has shown, or may soon show, which keys the service has.
+func (p *probeSchedule) replacesCanaries() bool {
+	return len(p.result.Controls) > 0 || slices.ContainsFunc(p.result.Endpoints, func(e wire.EndpointReport) bool {
+		return len(e.Result.Controls) > 0 || (e.Pending && p.samples.Paused == "")
+	})
 }
 
-// sampleInterval limits a fleet to 100 requests for samples a second, each of which involves the leader.
-func (r *reporter) sampleInterval() time.Duration { return listSpacing * r.window() }
-
-func (r *reporter) fetchSamples(ctx context.Context) (*wire.Samples, error) {
-	samples, err := r.probes.prober.Fetch(ctx, r.follower.Client, r.follower.Consumer, r.follower.Key, r.follower.Instance)
-	if err != nil {
-		return nil, fmt.Errorf("fetch the samples for the probe: %w", err)
+func (p *probeSchedule) completeDetails(report *wire.ProbeReport, ended time.Time) {
+	if report.Details == nil {
+		return
 	}
-	return samples, nil
-}
-
-// awaitObsolete returns when the files or the samples have changed, or ctx ends.
-func (r *reporter) awaitObsolete(ctx context.Context, generation uint64, digest string) {
-	for sleepUntil(ctx, time.Now().Add(max(r.every, r.sampleInterval(), quickProbe))) {
-		if files, err := r.files.loaded(); err != nil || files.generation != generation {
-			return
-		}
-		if samples, err := r.fetchSamples(ctx); err == nil && samples.Digest != digest {
-			return
-		}
+	report.Details = new(*report.Details)
+	report.Details.AgeMS = uint32(min(time.Since(ended).Milliseconds(), math.MaxUint32))
+	if p.readsOneKey {
+		report.Details.RefusedKeys = nil
 	}
-}
-
-func passed(p *wire.ProbeReport) bool { return p.Inconclusive == "" && len(p.Accepted) == 0 }
-
-func describeProbe(p *wire.ProbeReport) string {
-	var accepted []string
-	for _, id := range p.Accepted {
-		if id.Serial != "" {
-			accepted = append(accepted, "certificate "+id.Serial)
-		} else {
-			accepted = append(accepted, "key "+id.KID)
-		}
-	}
-	switch {
-	case len(accepted) > 0:
-		return "the verifier accepts what is revoked: " + strings.Join(accepted, ", ")
-	case p.Inconclusive != "":
-		return "inconclusive: " + p.Inconclusive
-	case len(p.Controls) == 0:
-		return "not tested: the cluster has no valid key or certificate to offer as a control"
-	}
-	text := fmt.Sprintf("%d revoked samples rejected, %d trusted keys accepted", len(p.Rejected), len(p.Controls))
-	if p.Details != nil && len(p.Details.RefusedKeys) > 0 {
-		text += fmt.Sprintf(", %d refused", len(p.Details.RefusedKeys))
-	}
-	if kept := keptKeys(p); len(kept) > 0 {
-		text += "; it still accepts withdrawn keys: " + strings.Join(kept, ", ")
-	}
-	return text
 }

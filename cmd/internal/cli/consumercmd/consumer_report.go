@@ -65,11 +65,15 @@ func (r *reporter) window() time.Duration {
 func (r *reporter) quietPeriod() time.Duration { return r.window() / 7 }
 
 func (r *reporter) run(ctx context.Context) {
+	if r.probes != nil {
+		r.probes.wakeReporter = r.files.notify
+		defer r.probes.stop()
+	}
 	for ctx.Err() == nil {
 		began := time.Now()
 		result, err := r.step(ctx)
 		warn(ctx, r.follower, "cannot report; installing continues", err)
-		if result != nil {
+		if result != nil && !result.awaitsProbe() {
 			warn(ctx, r.follower, "the verifier may trust something that is revoked", result.check())
 		}
 		interval := max(r.every, r.window())
@@ -78,7 +82,7 @@ func (r *reporter) run(ctx context.Context) {
 		}
 		next, events := time.Now().Add(jitter(interval)), []time.Time{r.resendAt, r.quietUntil}
 		if r.probes != nil {
-			events = append(events, r.probes.retryAt)
+			events = append(events, r.probes.events()...)
 		}
 		for _, t := range events {
 			if t.After(began) && t.Before(next) { // an earlier event has had its step
@@ -115,7 +119,7 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 		if state.probe, err = r.probe(ctx, files); state.probe == nil {
 			return nil, err
 		}
-		state.samples = r.probes.digest
+		state.samples = r.probes.input.digest
 	}
 	if r.token != nil {
 		bearer, _ := r.token(ctx) // the request fails with the same error
@@ -271,6 +275,11 @@ type outcome struct {
 	Probe *wire.ProbeReport `json:"probe,omitempty"`
 
 	hasFiles bool
+}
+
+// awaitsProbe reports whether a probe is still running, and nothing else is wrong.
+func (o *outcome) awaitsProbe() bool {
+	return o.Probe != nil && isPending(o.Probe) && passed(o.Probe) && len(o.RevokedRoots) == 0
 }
 
 // check fails if the verifier trusts something that is revoked, or the probe cannot tell.

@@ -236,6 +236,7 @@ func newCmdConsumerRun() *cmdutil.Command {
 			"chancery consumer run edge --format crl --roots root.pem --out crls.pem --exec 'systemctl reload nginx'",
 			"chancery consumer run servers --format ssh --out ca.pub --probe ssh://127.0.0.1:22",
 			"chancery consumer run api --probe https://api.example.com/me",
+			"chancery consumer run sites --probe 10.0.0.5:443=https://a.example.com/ --probe tls://10.0.0.6:8443",
 		},
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.OutputFile("out", "write the public keys or CRLs to `FILE`; required without a probe"),
@@ -294,17 +295,17 @@ func isSamePath(a, b string) bool {
 }
 
 func runConsumer(s *cmdutil.Session) error {
-	prober, err := newProber(s)
+	probes, err := newProbes(s)
 	if err != nil {
 		return err
 	}
-	if err := checkRunFlags(s, prober != nil); err != nil {
+	if err := checkRunFlags(s, probes != nil); err != nil {
 		return err
 	}
 	if err := checkSidecarFlag(s); err != nil {
 		return err
 	}
-	if !s.Bool("once") || prober != nil { // a probe limits its own time
+	if !s.Bool("once") || probes != nil { // a probe limits its own time
 		s.NoTimeout()
 	}
 	deferTokenErrors(s)
@@ -314,9 +315,7 @@ func runConsumer(s *cmdutil.Session) error {
 	}
 	a := newAgent(f, s.String("out"), reloadCommand(s), s.Duration("every"))
 	a.savePosition, a.reporter.token = s.SavePosition, s.TokenSource
-	if prober != nil {
-		a.reporter.probes = &probeSchedule{prober: prober, readsOneKey: s.String("format") == formatPEM}
-	}
+	a.reporter.probes = probes
 	switch format := s.String("format"); {
 	case s.String("out") == "":
 	case format == formatCRL:

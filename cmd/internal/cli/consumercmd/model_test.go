@@ -190,7 +190,7 @@ func (w *world) startAgent(withProbe bool) {
 	w.logf("the agent starts; probe: %t", withProbe)
 	w.agent = newAgent(w.follower, "", nil, 10*time.Second)
 	if withProbe {
-		w.agent.reporter.probes = &probeSchedule{prober: must(probe.New(w.t.Context(), probe.Config{URL: "tls://127.0.0.1:1", Log: quiet, Simulate: w.respond}))}
+		w.agent.reporter.probes = newProbeSchedule(must(probe.New(w.t.Context(), probe.Config{URL: "tls://127.0.0.1:1", Log: quiet, Simulate: w.respond})))
 	}
 }
 
