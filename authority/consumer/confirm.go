@@ -101,11 +101,9 @@ func (s *Service) confirm(ctx context.Context, v *state.View, st *Statement) (*R
 	if err := checkSetSize(v, set.KIDs); err != nil { // it would make the log refuse the whole batch
 		return nil, err
 	}
-	round, err := st.Probe.round(v, s.now())
-	if err != nil {
+	if err := s.addProbe(v, st, &previous, report); err != nil {
 		return nil, err
 	}
-	report.Probe = v.MergeProbe(previous.Probe, round, s.now())
 	item := command.ConfirmationItem{Consumer: con.Name, Instance: st.Instance}
 	if err := s.addProofs(ctx, v, st, set.KIDs, &item); err != nil {
 		return nil, err
@@ -116,6 +114,9 @@ func (s *Service) confirm(ctx context.Context, v *state.View, st *Statement) (*R
 		}
 	}
 	slices.Sort(item.Proven)
+	if st.Probe.isPending() { // a rotation must wait for the service's response to the new key
+		item.Proven = nil
+	}
 	if v.Cluster().Format >= command.Format7 && !sameEvidence(report, new(lifecycle.VerifierReport)) {
 		item.Report = report
 		if err := report.Check(); err != nil { // it would make the log refuse the whole batch
@@ -223,9 +224,13 @@ func (s *Service) addsEvidence(v *state.View, con *lifecycle.Consumer, set *comm
 	if old == nil || !old.Standing(now) || old.Digest != set.Digest || old.Weak != item.Weak || item.AlgorithmOf > old.AlgorithmOf || now >= old.At.Add(con.Lifetime/2) {
 		return true
 	}
-	return !sameEvidence(old.Report, item.Report) || predatesRevocation(v, old) || slices.ContainsFunc(item.Proven, func(n uint64) bool {
-		_, known := slices.BinarySearch(old.Proven, set.KIDs[n])
-		return !known
+	if !sameEvidence(old.Report, item.Report) || predatesRevocation(v, old) {
+		return true
+	}
+	probe := old.Reported().Probe
+	return slices.ContainsFunc(item.Proven, func(n uint64) bool {
+		refused := probe != nil && slices.Contains(probe.RefusedKeys, set.KIDs[n]) // Apply would ignore the proof
+		return !hasKID(old.Proven, set.KIDs[n]) && !refused
 	})
 }
 
@@ -243,7 +248,7 @@ func (s *Service) receipt(v *state.View, con *lifecycle.Consumer, st *Statement,
 	}
 	r.Current = now.Digest == set.Digest
 	for _, i := range now.Instances {
-		if hasKID(set.KIDs, i.KID) && !hasKID(r.Proven, i.KID) && slices.ContainsFunc(v.InstancesByKID(i.KID), v.Provable) {
+		if hasKID(set.KIDs, i.KID) && !hasKID(r.Proven, i.KID) && v.IsProvableKID(i.KID) {
 			r.Unproven = append(r.Unproven, i.KID)
 		}
 	}

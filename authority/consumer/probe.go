@@ -19,7 +19,14 @@ type Probe struct {
 	Refused                              []ProbedSample // possibly for their names
 	RefusedKeys                          []string       // trusted kids whose signatures were refused
 	WithdrawnAccepted, WithdrawnRejected []string
+
+	// Endpoints has the result for each address or command. If there is one, the other fields are ignored.
+	Endpoints []Endpoint
 }
+
+// listGrace is how long a service whose agent reports no revocation list may take to load one. The shipped
+// timer for crl fetch runs every minute.
+const listGrace = 5 * lifecycle.Minute
 
 // ProbedSample is a stored signature of KID or, if Serial is set, a certificate.
 type ProbedSample struct{ KID, Serial string }
@@ -28,44 +35,99 @@ func (p *Probe) longestList() int {
 	return max(len(p.Accepted), len(p.Rejected), len(p.Controls), len(p.Refused), len(p.RefusedKeys), len(p.WithdrawnAccepted), len(p.WithdrawnRejected))
 }
 
-// accepts reports whether the service accepted a control of kid in a conclusive probe. p may be nil.
+// accepts reports whether the service accepted a control of kid in a conclusive probe, at every endpoint.
+// p may be nil.
 func (p *Probe) accepts(kid string) bool {
+	if p.hasEndpoints() {
+		return !slices.ContainsFunc(p.Endpoints, func(e Endpoint) bool { return !e.isConclusive() || !e.Result.accepts(kid) })
+	}
 	return p != nil && p.Inconclusive == "" && slices.Contains(p.Controls, kid)
 }
 
-// round replaces each sample with its revocations. It returns nil if p is nil.
-func (p *Probe) round(v *state.View, now lifecycle.Instant) (*state.ProbeRound, error) {
-	if p == nil {
-		return nil, nil
+// A roundReader interprets the probe of one statement.
+type roundReader struct {
+	view   *state.View
+	now    lifecycle.Instant
+	report *lifecycle.VerifierReport // the machine's files
+
+	// All endpoints get the same samples, so each is read once.
+	samples map[ProbedSample]*knownSample
+}
+
+type knownSample struct {
+	cert   *lifecycle.Certificate   // nil for a signature
+	causes []lifecycle.ProbedSample // see revocationsOf
+}
+
+// lookup returns nil if the cluster has no record of a sample.
+func (r *roundReader) lookup(sample ProbedSample) (*knownSample, error) {
+	if known, cached := r.samples[sample]; cached {
+		return known, nil
 	}
-	signs := func(kid string) bool { return slices.ContainsFunc(v.InstancesByKID(kid), v.Provable) }
-	r := &state.ProbeRound{
+	known, err := readSample(r.view, sample)
+	if err == nil {
+		r.samples[sample] = known
+	}
+	return known, err
+}
+
+// round replaces each sample with its revocations.
+func (r *roundReader) round(p *Probe) (*state.EndpointRound, error) {
+	at := max(r.now, r.view.Clock()).Add(-p.Age)
+	round := &state.EndpointRound{Round: state.ProbeRound{
 		Inconclusive:      p.Inconclusive,
 		HasControl:        len(p.Controls) > 0,
-		RefusedKeys:       filter(p.RefusedKeys, signs),
-		WithdrawnAccepted: filter(p.WithdrawnAccepted, v.IsWithdrawn),
-		WithdrawnRejected: filter(p.WithdrawnRejected, v.IsWithdrawn),
-	}
+		RefusedKeys:       filter(p.RefusedKeys, r.view.IsProvableKID),
+		WithdrawnAccepted: filter(p.WithdrawnAccepted, r.view.IsWithdrawn),
+		WithdrawnRejected: filter(p.WithdrawnRejected, r.view.IsWithdrawn),
+	}}
 	for n, sample := range slices.Concat(p.Accepted, p.Rejected, p.Refused) {
-		causes, known, err := revocationsOf(v, sample)
+		known, err := r.lookup(sample)
+		if err != nil {
+			return nil, err
+		}
+		if known == nil {
+			round.Inconclusive = "the cluster has no record of a sample"
+			continue
+		}
+		causes := slices.Clone(known.causes)
 		for i := range causes {
-			causes[i].At = max(now, v.Clock()).Add(-p.Age)
+			causes[i].At = at
+		}
+		accepted := n < len(p.Accepted)
+		if accepted && r.mayLackTestRevocation(known.cert, at) {
+			causes = slices.DeleteFunc(causes, func(s lifecycle.ProbedSample) bool { return s.Test })
+			if at < known.cert.Revocation.At.Add(listGrace) {
+				round.Undecided = append(round.Undecided, known.cert.IssuerKID)
+			}
 		}
 		switch {
-		case err != nil:
-			return nil, err
-		case !known:
-			r.Inconclusive = "the cluster has no record of a sample"
-		case len(causes) == 0: // its hold was released during the probe
-		case n < len(p.Accepted):
-			r.Accepted = append(r.Accepted, causes)
+		case len(causes) == 0: // its hold was released during the probe, or the acceptance was too early
+		case accepted:
+			round.Accepted = append(round.Accepted, causes)
 		case n < len(p.Accepted)+len(p.Rejected):
-			r.Rejected = append(r.Rejected, causes)
+			round.Rejected = append(round.Rejected, causes)
 		default:
-			r.Refused = append(r.Refused, causes)
+			round.Refused = append(round.Refused, causes)
 		}
 	}
-	return r, nil
+	return round, nil
+}
+
+// mayLackTestRevocation reports whether cert, which may be nil, is a revoked test certificate that the
+// service could not be expected to reject at a time.
+func (r *roundReader) mayLackTestRevocation(cert *lifecycle.Certificate, at lifecycle.Instant) bool {
+	if cert == nil || !cert.Test || cert.Revocation == nil {
+		return false
+	}
+	list := r.report.List(cert.IssuerKID)
+	if cert.SSH() {
+		list = r.report.List("")
+	}
+	if list == nil {
+		return at < cert.Revocation.At.Add(listGrace)
+	}
+	return list.Index < cert.Revocation.ListedIndex()
 }
 
 func filter(kids []string, keep func(string) bool) (kept []string) {
@@ -79,19 +141,32 @@ func filter(kids []string, keep func(string) bool) (kept []string) {
 
 // revocationsOf returns the revocations for which a verifier should reject a sample, nearest first.
 func revocationsOf(v *state.View, sample ProbedSample) (causes []lifecycle.ProbedSample, known bool, err error) {
+	s, err := readSample(v, sample)
+	if s == nil {
+		return nil, false, err
+	}
+	return s.causes, true, nil
+}
+
+// readSample returns nil if the cluster has no record of a sample.
+func readSample(v *state.View, sample ProbedSample) (*knownSample, error) {
 	if sample.Serial == "" {
-		return []lifecycle.ProbedSample{{KID: sample.KID}}, v.VersionByKID(sample.KID) != nil, nil
+		if v.VersionByKID(sample.KID) == nil {
+			return nil, nil
+		}
+		return &knownSample{causes: []lifecycle.ProbedSample{{KID: sample.KID}}}, nil
 	}
 	serial, err := lifecycle.ParseSerial(sample.Serial)
 	if err != nil {
-		return nil, false, authority.Refuse(state.Invalid, "", "%v", err)
+		return nil, authority.Refuse(state.Invalid, "", "%v", err)
 	}
 	cert, err := v.Certificate(serial)
 	if cert == nil || err != nil {
-		return nil, false, err
+		return nil, err
 	}
+	var causes []lifecycle.ProbedSample
 	if cert.Revocation != nil {
-		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID, Index: cert.Revocation.ListedIndex(), NotAfter: cert.NotAfter})
+		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID, Index: cert.Revocation.ListedIndex(), NotAfter: cert.NotAfter, Test: cert.Test})
 	}
 	if cert.SSH() && slices.Contains(v.RevokedVersions(cert.Issuer, []uint64{cert.Version}).KIDs, cert.IssuerKID) {
 		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID})
@@ -108,7 +183,7 @@ func revocationsOf(v *state.View, sample ProbedSample) (causes []lifecycle.Probe
 	for n := range causes {
 		causes[n].Serial = serial.String()
 	}
-	return causes, true, nil
+	return &knownSample{cert, causes}, nil
 }
 
 // sameProbe reports whether two results differ only in when, and with which certificates, the service

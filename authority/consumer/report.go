@@ -33,6 +33,8 @@ func checkReport(v *state.View, st *Statement) error {
 		return authority.Refuse(state.FormatTooLow, "finish the upgrade: chancery status", "the cluster cannot record probes yet")
 	case p.longestList() > lifecycle.MaxReportItems:
 		return invalid("a probe can report at most %d samples and controls", lifecycle.MaxReportItems)
+	case p.hasEndpoints():
+		return checkEndpoints(v, p.Endpoints)
 	}
 	return nil
 }
@@ -56,10 +58,12 @@ func (s *Service) files(v *state.View, st *Statement, previous *lifecycle.Verifi
 		retractsCRLs := previous.Files == lifecycle.CRLFiles && v.Cluster().Format >= command.Format8
 		r = &lifecycle.VerifierReport{Files: lifecycle.NoFiles, CoversSiblings: previous.CoversSiblings || retractsCRLs}
 		proven = slices.DeleteFunc(slices.Clone(loadedSet(st.Key, published).KIDs), func(kid string) bool { return !st.Probe.accepts(kid) })
-	} else {
-		check := &chainCheck{TrustStore: *st.CRLs, view: v, parentCRLs: v.ParentCRLs(), now: s.now(), previous: previous, decided: map[string]bool{}}
-		r, proven = check.report(st.Key), check.kids(published)
+		kept := s.undecidedKIDs(v, st, loadedSet(st.Key, published).KIDs)
+		set, err = s.sets.of(v, st.Key, slices.Compact(slices.Sorted(slices.Values(slices.Concat(proven, kept)))))
+		return set, proven, r, err
 	}
+	check := &chainCheck{TrustStore: *st.CRLs, view: v, parentCRLs: v.ParentCRLs(), now: s.now(), previous: previous, decided: map[string]bool{}}
+	r, proven = check.report(st.Key), check.kids(published)
 	set, err = s.sets.of(v, st.Key, proven)
 	return set, proven, r, err
 }
@@ -83,6 +87,7 @@ func sameEvidence(a, b *lifecycle.VerifierReport) bool {
 		return a == b
 	}
 	return a.Files == b.Files && slices.Equal(a.RejectedCAs, b.RejectedCAs) && a.CoversSiblings == b.CoversSiblings && sameProbe(a.Probe, b.Probe) &&
+		slices.EqualFunc(a.Endpoints, b.Endpoints, sameEndpoint) &&
 		slices.EqualFunc(a.Lists, b.Lists, func(x, y lifecycle.LoadedList) bool { return x.KID == y.KID && x.Index == y.Index })
 }
 
@@ -90,8 +95,15 @@ func sameEvidence(a, b *lifecycle.VerifierReport) bool {
 // that key in between, so only a new confirmation shows that it has not. Likewise, its rejection of a CA
 // counts for no revocation once that CA has another chain, nor does that of a sample from an earlier hold.
 func predatesRevocation(v *state.View, old *lifecycle.Confirmation) bool {
-	if p := old.Reported().Probe; p != nil && slices.ContainsFunc(p.Rejected, func(s lifecycle.ProbedSample) bool { return !v.RejectionStands(s) }) {
+	hasFallen := func(s lifecycle.ProbedSample) bool { return !v.RejectionStands(s) }
+	if p := old.Reported().Probe; p != nil && slices.ContainsFunc(p.Rejected, hasFallen) {
 		return true
+	}
+	for _, e := range old.Reported().Endpoints {
+		// For a certificate, sameEndpoint has compared the entry that revoked it.
+		if slices.ContainsFunc(e.Result.Rejected, func(s lifecycle.ProbedSample) bool { return s.Index == 0 && hasFallen(s) }) {
+			return true
+		}
 	}
 	if slices.ContainsFunc(old.Reported().RejectedCAs, func(kid string) bool { return old.At < v.ChainChangedAt(kid) }) {
 		return true
@@ -104,9 +116,19 @@ func reportWeight(r *lifecycle.VerifierReport) int {
 	if r == nil {
 		return 0
 	}
-	items := len(r.Lists) + len(r.RejectedCAs)
-	if p := r.Probe; p != nil {
-		return 80*(items+len(p.RefusedKeys)+len(p.Withdrawn)) + 136*(len(p.Accepted)+len(p.Rejected)) + len(p.Inconclusive) + 32
+	weight := 80*(len(r.Lists)+len(r.RejectedCAs)) + 16
+	if r.Probe != nil {
+		weight += probeWeight(r.Probe)
 	}
-	return 72*items + 16
+	for _, e := range r.Endpoints {
+		weight += len(e.Target) + probeWeight(&e.Result) + sampleWeight*len(e.Valid) + 40
+	}
+	return weight
+}
+
+// sampleWeight is the largest size of an encoded lifecycle.ProbedSample.
+const sampleWeight = 160
+
+func probeWeight(p *lifecycle.ProbeResult) int {
+	return 48*(len(p.RefusedKeys)+len(p.Withdrawn)) + sampleWeight*(len(p.Accepted)+len(p.Rejected)) + len(p.Inconclusive) + 32
 }

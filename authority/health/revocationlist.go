@@ -18,6 +18,8 @@ const (
 	neverExpires = lifecycle.Instant(math.MaxInt64)
 	// rowsPerRead limits how many certificates are in memory at once.
 	rowsPerRead = 1000
+	// maxNamedCertificates limits state.Revoked.Certificates. A probe tests no more of them one by one.
+	maxNamedCertificates = 16
 )
 
 // RevocationLists caches what Cluster.StillAccepting needs to know about the revoked certificates of each
@@ -49,6 +51,12 @@ type revocationList struct {
 
 	untestable      string // why no probe can test one of the certificates
 	untestableUntil lifecycle.Instant
+
+	alsoForServersUntil lifecycle.Instant // see state.AlsoForServers
+
+	// recent has the newest entries, because a status cache makes a test of one say nothing about the others.
+	// The last one may have no serial number, and then stands for all older ones.
+	recent []listedCertificate
 }
 
 type listedCertificate struct {
@@ -69,7 +77,20 @@ func (l revocationList) newest(key lifecycle.KeyID, kid string, now lifecycle.In
 			r.At = max(r.At, e.at)
 		}
 	}
+	for _, e := range l.recent {
+		if now <= e.until && (e.index <= r.CertIndex || e.serial == "") {
+			r.Certificates = append(r.Certificates, revokedCertificate(kid, e.serial, min(e.index, r.CertIndex), e.until))
+		}
+	}
 	return r, r.CertIndex != 0
+}
+
+func revokedCertificate(kid string, raw lifecycle.RawSerial, index uint64, notAfter lifecycle.Instant) state.RevokedCertificate {
+	c := state.RevokedCertificate{KID: kid, Index: index, NotAfter: notAfter}
+	if serial, ok := lifecycle.SerialOf(raw.Bytes()); ok && raw != "" {
+		c.Serial = serial.String()
+	}
+	return c
 }
 
 func listRevocation(key lifecycle.KeyID, kid string, index uint64, at lifecycle.Instant) state.Revoked {
@@ -153,7 +174,9 @@ func (r *listReader) readChanges(tracked []lifecycle.Serial, untracked []lifecyc
 	for _, serial := range untracked {
 		changed[serial] = true
 	}
-	r.list.entries = slices.DeleteFunc(slices.Clone(r.list.entries), func(e listedCertificate) bool { return e.held && changed[e.serial] })
+	isChangedHold := func(e listedCertificate) bool { return e.held && changed[e.serial] }
+	r.list.entries = slices.DeleteFunc(slices.Clone(r.list.entries), isChangedHold)
+	r.list.recent = slices.DeleteFunc(slices.Clone(r.list.recent), isChangedHold)
 	for _, serial := range untracked {
 		row, err := r.view.Untracked(lifecycle.UntrackedID{KID: r.tally.KID, Serial: serial})
 		if err != nil {
@@ -253,7 +276,9 @@ func (r *listReader) needsClassifying(until lifecycle.Instant) bool {
 }
 
 func (r *listReader) classify(raw []byte, until lifecycle.Instant) {
-	if why := r.whyUntestable(raw); why != "" {
+	if why := r.whyUntestable(raw); why == state.AlsoForServers {
+		r.list.alsoForServersUntil = max(r.list.alsoForServersUntil, until)
+	} else if why != "" {
 		r.list.untestable = why
 		r.list.untestableUntil = until
 	}
@@ -265,6 +290,7 @@ func (r *listReader) prune() {
 	slices.SortFunc(r.list.entries, func(a, b listedCertificate) int {
 		return cmp.Or(cmp.Compare(b.index, a.index), cmp.Compare(b.until, a.until))
 	})
+	r.updateRecent()
 	var kept []listedCertificate
 	longest, longestLeak := -1, -1 // positions in kept
 	overdueBefore := firstIndexInGrace(r.view, r.now)
@@ -289,6 +315,28 @@ func (r *listReader) prune() {
 		kept = append(kept, e)
 	}
 	r.list.entries = kept
+}
+
+// updateRecent adds the entries that were just read to the recent ones.
+func (r *listReader) updateRecent() {
+	all := slices.Concat(r.list.entries, r.list.recent)
+	slices.SortStableFunc(all, func(a, b listedCertificate) int { return cmp.Compare(b.index, a.index) })
+	var recent []listedCertificate
+	var older listedCertificate
+	for _, e := range all {
+		switch {
+		case e.until < r.now, slices.ContainsFunc(recent, func(have listedCertificate) bool { return have.serial == e.serial }):
+		case len(recent) < maxNamedCertificates && e.serial != "":
+			recent = append(recent, e)
+		default:
+			older.index = max(older.index, e.index)
+			older.until = max(older.until, e.until)
+		}
+	}
+	if older.index != 0 {
+		recent = append(recent, older)
+	}
+	r.list.recent = recent
 }
 
 // firstIndexInGrace returns the first log entry that is younger than leakGrace. The date of a revocation

@@ -26,7 +26,7 @@ func RevokedKeysOf(v *state.View, o state.Outcome) Revocations {
 
 // RevokedCertificatesOf returns what a certificate revocation revoked, by issuer. A compromise also
 // revokes certificates of other issuers, and a CA certificate takes its key with it. entry has the index,
-// time and testability of the revocation, and kids has the CA keys whose lists it changed.
+// time, certificates and testability of the revocation, and kids has the CA keys whose lists it changed.
 func RevokedCertificatesOf(v *state.View, entry state.Revoked, kids map[string]bool) (revoked Revocations, known bool) {
 	for _, kid := range slices.Sorted(maps.Keys(kids)) {
 		ver := v.VersionByKID(kid)
@@ -36,7 +36,8 @@ func RevokedCertificatesOf(v *state.View, entry state.Revoked, kids map[string]b
 		n := slices.IndexFunc(revoked, func(r state.Revoked) bool { return r.Key == ver.Key })
 		if n < 0 {
 			n = len(revoked)
-			revoked = append(revoked, state.Revoked{Key: ver.Key, At: entry.At, CertIndex: entry.CertIndex, Untestable: entry.Untestable})
+			revoked = append(revoked, state.Revoked{Key: ver.Key, At: entry.At, CertIndex: entry.CertIndex, Untestable: entry.Untestable,
+				Certificates: entry.Certificates})
 		}
 		revoked[n].KIDs = append(revoked[n].KIDs, kid)
 	}
@@ -46,6 +47,34 @@ func RevokedCertificatesOf(v *state.View, entry state.Revoked, kids map[string]b
 		}
 	}
 	return revoked, len(kids) > 0
+}
+
+// CertificatesRevokedBy returns a value for state.Revoked.Certificates that has what a request revoked with
+// a log entry. It returns nil if they are too many or cannot be read, which asks more of a probe.
+func CertificatesRevokedBy(v *state.View, index uint64, requestID string) (certificates []state.RevokedCertificate) {
+	var serials []lifecycle.Serial
+	untracked := false
+	err := v.EachLeafOf(index, func(l *state.Leaf) {
+		if l.Kind == state.EventCertRevoked && l.RequestID == requestID {
+			serials = append(serials, l.Serials...)
+			untracked = untracked || len(l.Untracked) > 0
+		}
+	})
+	if err != nil || untracked || len(serials) > maxNamedCertificates {
+		return nil
+	}
+	rows, err := v.CertificatesOf(serials)
+	if err != nil {
+		return nil
+	}
+	for _, row := range rows {
+		if row == nil || row.Revocation == nil {
+			return nil
+		}
+		certificates = append(certificates, state.RevokedCertificate{KID: row.IssuerKID, Serial: row.Serial.String(),
+			Index: row.Revocation.ListedIndex(), NotAfter: row.NotAfter})
+	}
+	return certificates
 }
 
 // Holdouts returns each consumer that may still accept any of it, once.
@@ -102,10 +131,13 @@ func (revoked Revocations) TestProgress(v *state.View, whyUntestable func(state.
 			}
 			required = true
 			p.LastAt = max(p.LastAt, m.TestedAt)
+			if why := whyNeverAccepted(v, r, m); why != "" {
+				return TestProgress{Untestable: why}, nil
+			}
 			if m.State == lifecycle.VerifierTested || (m.Consumer == last.Consumer && m.Key == last.Key) {
 				continue
 			}
-			if why, err := whyUntestable(r, m); why != "" || err != nil {
+			if why, err := whyUntestable(asConcerns(r, m.Consumer), m); why != "" || err != nil {
 				return TestProgress{Untestable: why}, err
 			}
 			last = m
@@ -116,6 +148,43 @@ func (revoked Revocations) TestProgress(v *state.View, whyUntestable func(state.
 		return TestProgress{Untestable: "it concerns no machine of a required consumer"}, nil
 	}
 	return p, nil
+}
+
+// asConcerns returns a revocation without the obstacle that does not apply to a verifier of clients.
+func asConcerns(r state.Revoked, c *lifecycle.Consumer) state.Revoked {
+	switch {
+	case r.Untestable != state.AlsoForServers:
+	case c.ClientsOnly:
+		r.Untestable = ""
+	default:
+		r.Untestable += "; if a consumer verifies only clients, record that with chancery consumer register NAME --replace ... --clients-only"
+	}
+	return r
+}
+
+// whyNeverAccepted returns "" unless a machine has rejected a certificate that does not count, and no other
+// certificate is about to test it.
+func whyNeverAccepted(v *state.View, r state.Revoked, m state.Verifier) string {
+	if !m.NeverAccepted || v.TestIdentity(m.Consumer.Name) != nil || asConcerns(r, m.Consumer).Untestable != "" {
+		return ""
+	}
+	for _, e := range v.Confirmation(m.Consumer.Name, m.Key, m.Instance).Reported().Endpoints {
+		awaitsRejection := func(s lifecycle.ProbedSample) bool {
+			isRejected := slices.ContainsFunc(e.Result.Rejected, func(rejected lifecycle.ProbedSample) bool { return rejected.Serial == s.Serial })
+			return !isRejected && slices.Contains(r.KIDs, s.KID) && s.CoversBefore > r.CertIndex && isRevoked(v, s.Serial)
+		}
+		if slices.ContainsFunc(e.Valid, awaitsRejection) {
+			return ""
+		}
+	}
+	return "a service rejected another revoked certificate, but was never seen to accept that one first, so it may have cached this one as valid; " +
+		"give its consumer a test identity with chancery consumer register NAME --replace ... --probe-as NAME"
+}
+
+func isRevoked(v *state.View, text string) bool {
+	serial, _ := lifecycle.ParseSerial(text) // no row has the zero serial
+	cert, err := v.Certificate(serial)
+	return err == nil && cert != nil && cert.Revocation != nil
 }
 
 // isRetired also covers a machine that is loaded, because it dropped the key before its retirement.
@@ -147,7 +216,13 @@ func (v *Validity) RevocationsOf(id lifecycle.UntrackedID, own *lifecycle.CertRe
 	view := v.cluster.View
 	signer := view.VersionByKID(id.KID)
 	if own != nil {
-		return []state.KeyRevocation{certificateRevocation(signer, id.KID, own)}, nil
+		r := certificateRevocation(signer, id.KID, own)
+		serial, _ := lifecycle.SerialOf(id.Serial.Bytes()) // no row has the zero serial
+		row, err := view.Certificate(serial)
+		if row != nil && row.IssuerKID == id.KID {
+			r.Certificates = []state.RevokedCertificate{revokedCertificate(id.KID, id.Serial, r.CertIndex, row.NotAfter)}
+		}
+		return []state.KeyRevocation{r}, err
 	}
 	if ca := view.CACertByKID(id.KID); ca != nil {
 		return v.chainRevocations(ca, id)

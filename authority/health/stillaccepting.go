@@ -194,7 +194,7 @@ func reportFault(row *lifecycle.Confirmation, hasCurrentKeys bool, now lifecycle
 		return TrustRevoked, ProbeText(probe)
 	case !row.Standing(now):
 		return TrustUnknown, "its report has expired"
-	case probe.Failed():
+	case row.Reported().ProbeContradictsFiles(), probe.Failed() && row.Reported().Files == lifecycle.NoFiles && len(row.KIDs) == 0:
 		return TrustUnknown, "its probe is inconclusive"
 	case probe != nil && len(probe.RefusedKeys)+len(probe.Withdrawn) > 0:
 		return TrustOutdated, ProbeText(probe)
@@ -249,12 +249,8 @@ func (a *Acceptance) check(key lifecycle.KeyID) {
 // record adds the machines that a revocation concerns.
 func (a *Acceptance) record(r state.Revoked, subject string) {
 	a.hasRevocations = true
-	untestable := sync.OnceValue(func() string { return a.whyUntestable(r) })
 	hidden := a.isHidden(r.Key)
-	for _, m := range a.cluster.View.ActiveVerifiers(r, a.cluster.Now) {
-		if m.State == lifecycle.VerifierTested && untestable() != "" {
-			m.State, m.Detail = lifecycle.VerifierLoaded, untestable()
-		}
+	for _, m := range a.machines(r) {
 		if hidden { // the cause may contain the key's name
 			m.Detail = "your roles do not cover that CA"
 		}
@@ -272,6 +268,18 @@ func (a *Acceptance) record(r state.Revoked, subject string) {
 		}
 		a.add(m, found)
 	}
+}
+
+// machines returns the state of each machine, including the effect of certificates that a probe cannot test.
+func (a *Acceptance) machines(r state.Revoked) []state.Verifier {
+	machines := a.cluster.View.ActiveVerifiers(r, a.cluster.Now)
+	if !slices.ContainsFunc(machines, func(m state.Verifier) bool { return m.State == lifecycle.VerifierTested }) {
+		return machines
+	}
+	if r.Untestable = a.whyUntestable(r); r.Untestable == "" {
+		return machines
+	}
+	return a.cluster.View.ActiveVerifiers(r, a.cluster.Now)
 }
 
 // recordOutdated adds the machines that lack the last change to a list, such as the release of a hold.
@@ -302,10 +310,13 @@ func (a *Acceptance) whyUntestable(r state.Revoked) string {
 	if err != nil {
 		return unread
 	}
-	if a.cluster.Now > list.untestableUntil {
-		return ""
+	switch {
+	case a.cluster.Now <= list.untestableUntil:
+		return list.untestable
+	case a.cluster.Now <= list.alsoForServersUntil:
+		return state.AlsoForServers
 	}
-	return list.untestable
+	return ""
 }
 
 // Uncounted returns a warning for each kind of verifier whose state is missing from the results so far.

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // Certificate is a TLS client certificate or an SSH user certificate.
@@ -52,8 +53,14 @@ func WhyUntestable(raw []byte) string {
 		return "the certificate is not stored, so it may be for a server, and a probe tests only clients"
 	}
 	c, err := ParseCertificate(raw)
-	if err != nil || (c.X509 != nil && authenticatesServers(c.X509)) {
+	if err != nil {
 		return "the certificate is not only for clients, and a probe does not test which servers or signatures a service accepts"
+	}
+	if c.X509 != nil && authenticatesServers(c.X509) {
+		if lifecycle.SignsForLater(raw) {
+			return "the certificate is not only for clients, and a probe does not test which signatures a service accepts"
+		}
+		return state.AlsoForServers
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package sample
 
 import (
+	"cmp"
 	"encoding/pem"
 
 	"golang.org/x/crypto/ssh"
@@ -26,8 +27,8 @@ func WhyEntryUntestable(v *state.View, index uint64, requestID string) (why stri
 		return WhyUntestable(nil)
 	}
 	for _, serial := range serials {
-		if why == "" {
-			why = WhyCertificateUntestable(v, serial.String())
+		if why == "" || why == state.AlsoForServers { // any other reason concerns more consumers
+			why = cmp.Or(WhyCertificateUntestable(v, serial.String()), why)
 		}
 	}
 	return why

@@ -1,6 +1,8 @@
 package lifecycle
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -47,22 +49,41 @@ type VerifierReport struct {
 	// CoversSiblings means that RejectedCAs also covers the other revoked CAs under the same root. From Format 8 on.
 	CoversSiblings bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
 
-	// Endpoints has the result for each probed address or command, and Probe then summarizes them. Released
-	// agents report none. From Format 9 on.
+	// Endpoints has the result for each probed address or command. Probe then summarizes them, without the
+	// rejections. Released agents report none. From Format 9 on.
 	Endpoints []ProbedEndpoint `cbor:"6,keyasint,omitempty" json:",omitempty"`
 }
 
-// MaxEndpoints limits VerifierReport.Endpoints.
+// MaxEndpoints limits the endpoints that one agent probes. VerifierReport.Endpoints can have one more, for
+// those that were removed.
 const MaxEndpoints = 64
+
+// MaxEndpointItems limits each list of a ProbedEndpoint in a report with n endpoints, so that the report
+// fits into one log entry.
+func MaxEndpointItems(n int) int { return min(MaxReportItems, 3*MaxReportItems/max(n, 1)) }
 
 // A ProbedEndpoint is the record of one address or command that a machine probes.
 type ProbedEndpoint struct {
 	Target string      `cbor:"1,keyasint"` // without any password
 	Result ProbeResult `cbor:"2,keyasint"`
 
-	// Valid lists certificates that the service accepted while they were not revoked.
+	// Valid lists the newest certificates that the service took for valid, and whose later rejection
+	// therefore shows that it has updated its statuses. Their Index is 0.
 	Valid []ProbedSample `cbor:"3,keyasint,omitempty" json:",omitempty"`
+
+	// AcceptsForgery is set from the acceptance of a forgery until the next conclusive round.
+	AcceptsForgery bool `cbor:"4,keyasint,omitempty" json:",omitempty"`
+	// HasControl means that the service accepted a valid key or certificate in the last finished round.
+	HasControl bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
+
+	// These are the last log entries before the agent began and stopped probing it. A removed endpoint
+	// stays on record only while it has accepted samples.
+	AddedIndex   uint64 `cbor:"6,keyasint,omitempty" json:",omitempty"`
+	RemovedIndex uint64 `cbor:"7,keyasint,omitempty" json:",omitempty"`
 }
+
+// IsRemoved reports whether the agent no longer probes the endpoint.
+func (e *ProbedEndpoint) IsRemoved() bool { return e.RemovedIndex != 0 }
 
 // HasAccepted reports whether the service was seen to accept a certificate before its revocation.
 func (e *ProbedEndpoint) HasAccepted(serial Serial) bool {
@@ -102,6 +123,16 @@ type ProbedSample struct {
 	// From Format 8 on.
 	Serial string  `cbor:"4,keyasint,omitempty" json:",omitempty"` // of the certificate that was offered
 	At     Instant `cbor:"5,keyasint,omitempty" json:",omitempty"` // of the first acceptance, or the last recorded rejection
+
+	// The following fields exist from Format 9 on.
+
+	// Test marks a test certificate.
+	Test bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
+	// CoversBefore is the certificate's UnusedBefore. The rejection of an X.509 certificate stands for the
+	// revocations before that entry. It is 0 if the service was never seen to accept the certificate.
+	CoversBefore uint64 `cbor:"7,keyasint,omitempty" json:",omitempty"`
+	// MissingSince is the first round that did not repeat the rejection of a certificate; 0 = the last one did.
+	MissingSince Instant `cbor:"8,keyasint,omitempty" json:",omitempty"`
 }
 
 // Check validates the report's size and values.
@@ -109,25 +140,79 @@ func (r *VerifierReport) Check() error {
 	if r.Files != KeyFiles && r.Files != CRLFiles && r.Files != NoFiles {
 		return fmt.Errorf("unknown kind of files %q", short(string(r.Files)))
 	}
-	longest := max(len(r.Lists), len(r.RejectedCAs))
-	if p := r.Probe; p != nil {
-		if len(p.Inconclusive) > MaxNameTextBytes || !Printable(p.Inconclusive) {
-			return fmt.Errorf("the cause of an inconclusive probe is longer than %d bytes, or has a control character", MaxNameTextBytes)
-		}
-		longest = max(longest, len(p.Accepted), len(p.Rejected), len(p.RefusedKeys), len(p.Withdrawn))
-		for _, s := range slices.Concat(p.Accepted, p.Rejected) {
-			if s.Serial == "" {
-				continue
-			}
-			if serial, err := ParseSerial(s.Serial); err != nil || serial.String() != s.Serial {
-				return fmt.Errorf("a sample has the invalid serial number %q", short(s.Serial))
-			}
+	if err := checkItemCount(max(len(r.Lists), len(r.RejectedCAs)), MaxReportItems); err != nil {
+		return err
+	}
+	if r.Probe != nil {
+		if err := r.Probe.check(MaxReportItems); err != nil {
+			return err
 		}
 	}
-	if longest > MaxReportItems {
-		return fmt.Errorf("a list in the report has %d items: at most %d are allowed", longest, MaxReportItems)
+	return r.checkEndpoints()
+}
+
+func (r *VerifierReport) checkEndpoints() error {
+	if len(r.Endpoints) > MaxEndpoints+1 {
+		return fmt.Errorf("the report has %d endpoints: at most %d are allowed", len(r.Endpoints), MaxEndpoints)
+	}
+	if len(r.Endpoints) > 0 && r.Probe == nil {
+		return errors.New("the report has endpoints, but no summary of them")
+	}
+	limit, seen := MaxEndpointItems(len(r.Endpoints)), map[string]bool{}
+	for _, e := range r.Endpoints {
+		if err := cmp.Or(CheckProbeTarget(e.Target), e.Result.check(limit), checkItemCount(len(e.Valid), limit), checkSerials(e.Valid)); err != nil {
+			return err
+		}
+		if seen[e.Target] {
+			return fmt.Errorf("the report has the endpoint %q twice", short(e.Target))
+		}
+		seen[e.Target] = true
 	}
 	return nil
+}
+
+// CheckProbeTarget validates the address or command of an endpoint.
+func CheckProbeTarget(target string) error {
+	if target == "" || len(target) > MaxNameTextBytes || !Printable(target) {
+		return fmt.Errorf("the target of a probe must have 1 to %d bytes, and no control character", MaxNameTextBytes)
+	}
+	return nil
+}
+
+func (p *ProbeResult) check(limit int) error {
+	if len(p.Inconclusive) > MaxNameTextBytes || !Printable(p.Inconclusive) {
+		return fmt.Errorf("the cause of an inconclusive probe is longer than %d bytes, or has a control character", MaxNameTextBytes)
+	}
+	longest := max(len(p.Accepted), len(p.Rejected), len(p.RefusedKeys), len(p.Withdrawn))
+	return cmp.Or(checkSerials(p.Accepted), checkSerials(p.Rejected), checkItemCount(longest, limit))
+}
+
+func checkSerials(samples []ProbedSample) error {
+	for _, s := range samples {
+		if s.Serial == "" {
+			continue
+		}
+		if serial, err := ParseSerial(s.Serial); err != nil || serial.String() != s.Serial {
+			return fmt.Errorf("a sample has the invalid serial number %q", short(s.Serial))
+		}
+	}
+	return nil
+}
+
+func checkItemCount(n, limit int) error {
+	if n > limit {
+		return fmt.Errorf("a list in the report has %d items: at most %d are allowed", n, limit)
+	}
+	return nil
+}
+
+// ProbeContradictsFiles reports whether the probe's result overrides what correct files would show. An
+// inconclusive round does so only if the agent reports no endpoints.
+func (r VerifierReport) ProbeContradictsFiles() bool {
+	if len(r.Endpoints) == 0 {
+		return r.Probe.Failed()
+	}
+	return slices.ContainsFunc(r.Endpoints, func(e ProbedEndpoint) bool { return e.AcceptsForgery || len(e.Result.Accepted) > 0 })
 }
 
 // List returns the CRL of a CA, or the KRL if kid is empty. It returns nil if the machine has not

@@ -78,7 +78,7 @@ func (x *tx) recordEviction(c *lifecycle.Consumer, evicted *lifecycle.Confirmati
 // weakerReport returns a report that shows only what both show.
 func weakerReport(a, b lifecycle.VerifierReport) *lifecycle.VerifierReport {
 	coversSiblings := a.CoversSiblings || b.CoversSiblings // or the machines would vanish from those reports
-	if a.Files != b.Files || a.Probe.Failed() || b.Probe.Failed() {
+	if a.Files != b.Files || a.ProbeContradictsFiles() || b.ProbeContradictsFiles() {
 		return &lifecycle.VerifierReport{Files: lifecycle.NoFiles, CoversSiblings: coversSiblings}
 	}
 	both := &lifecycle.VerifierReport{Files: a.Files, CoversSiblings: coversSiblings}

@@ -15,19 +15,30 @@ type ProbeRound = verifier.Round
 func (v *View) MergeProbe(previous *lifecycle.ProbeResult, round *ProbeRound, now lifecycle.Instant) *lifecycle.ProbeResult {
 	var standing lifecycle.ProbeResult
 	if previous != nil {
-		standing = *previous
-		standing.Accepted = slices.DeleteFunc(slices.Clone(previous.Accepted), func(s lifecycle.ProbedSample) bool {
-			released, err := v.isReleased(s)
-			return err == nil && released
-		})
-		standing.Rejected = slices.DeleteFunc(slices.Clone(previous.Rejected), func(s lifecycle.ProbedSample) bool { return !v.RejectionStands(s) })
-		standing.Withdrawn = slices.DeleteFunc(slices.Clone(previous.Withdrawn), func(kid string) bool { return !v.IsWithdrawn(kid) })
+		standing = v.standingResult(*previous)
 	}
 	result := verifier.Merge(standing, round, now)
 	if result == nil || v.Cluster().Format >= command.Format8 {
 		return result
 	}
 	return &lifecycle.ProbeResult{Inconclusive: result.Inconclusive, Accepted: format7Samples(result.Accepted), Rejected: format7Samples(result.Rejected)}
+}
+
+// standingResult returns a record without the revocations and withdrawals that are no longer in force.
+func (v *View) standingResult(p lifecycle.ProbeResult) lifecycle.ProbeResult {
+	p.Accepted = slices.DeleteFunc(slices.Clone(p.Accepted), func(s lifecycle.ProbedSample) bool {
+		released, err := v.isReleased(s)
+		return err == nil && released
+	})
+	p.Rejected = slices.DeleteFunc(slices.Clone(p.Rejected), func(s lifecycle.ProbedSample) bool { return !v.RejectionStands(s) })
+	p.Withdrawn = slices.DeleteFunc(slices.Clone(p.Withdrawn), func(kid string) bool { return !v.IsWithdrawn(kid) })
+	p.RefusedKeys = slices.DeleteFunc(slices.Clone(p.RefusedKeys), func(kid string) bool { return !v.IsProvableKID(kid) })
+	return p
+}
+
+// IsProvableKID reports whether a key pair signs now, or will after a rotation.
+func (v *View) IsProvableKID(kid string) bool {
+	return slices.ContainsFunc(v.InstancesByKID(kid), v.Provable)
 }
 
 func format7Samples(samples []lifecycle.ProbedSample) (out []lifecycle.ProbedSample) {

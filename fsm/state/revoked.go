@@ -15,6 +15,10 @@ type Revoked struct {
 	// CertIndex is the log entry that revoked certificates of KIDs. It is 0 if KIDs are revoked.
 	CertIndex uint64
 
+	// Certificates are the X.509 certificates in question. Without them, a machine that reports endpoints is
+	// tested only by a rejection that stands for every revocation up to CertIndex.
+	Certificates []RevokedCertificate
+
 	// Untestable is why no probe can show that a verifier rejects it. Machines are then loaded at best.
 	Untestable string
 

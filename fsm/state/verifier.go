@@ -26,6 +26,10 @@ type Verifier struct {
 	At       lifecycle.Instant // of its last report
 	Detail   string            // why it is not tested
 	TestedAt lifecycle.Instant // of the oldest rejection on which the state tested rests; 0 if unknown
+
+	Unrepeated    bool            // it was tested, but its probe no longer has a certificate to repeat that
+	NeverAccepted bool            // it rejected a later revocation, but was never seen to accept that certificate
+	Endpoints     []EndpointState // see View.AddEndpoints
 }
 
 // Verifiers returns the state of every machine that may have trusted what is revoked, by consumer
@@ -223,7 +227,7 @@ func (v *View) cachedRejectionStands() func(lifecycle.ProbedSample) bool {
 		if s.Index == 0 {
 			return v.RejectionStands(s)
 		}
-		s.At = 0
+		s.At, s.MissingSince = 0, 0
 		if _, known := cache[s]; !known {
 			cache[s] = v.RejectionStands(s)
 		}
@@ -266,6 +270,12 @@ func (r rows) caUnusable(kid string, now lifecycle.Instant) bool {
 func (t *trustCheck) describe(kid string) verifier.Revocation {
 	k := verifier.Revocation{Key: t.Key, Purpose: t.purpose, KID: kid, At: t.At, CertIndex: t.CertIndex, ListedIndex: t.CertIndex,
 		Untestable: t.Untestable, Stands: func(lifecycle.ProbedSample) bool { return true }}
+	k.ClientsOnly = t.rows.verifiesOnlyClients
+	for _, c := range t.Certificates {
+		if c.KID == kid {
+			k.Certificates = append(k.Certificates, c)
+		}
+	}
 	ver := t.rows.VersionByKID(kid)
 	if ver == nil {
 		return k
@@ -372,7 +382,8 @@ func canShowSiblings(last lifecycle.VerifierReport) bool {
 
 func (t *trustCheck) machine(c *lifecycle.Consumer, row *lifecycle.Confirmation, kids []verifier.Revocation) (Verifier, verifier.Presence) {
 	r := t.stateOf(row, kids)
-	m := Verifier{Consumer: c, Key: row.Key, Instance: row.Instance, Machines: 1, At: row.At, State: r.State, Detail: r.Detail, TestedAt: r.TestedAt}
+	m := Verifier{Consumer: c, Key: row.Key, Instance: row.Instance, Machines: 1, At: row.At, State: r.State, Detail: r.Detail, TestedAt: r.TestedAt,
+		Unrepeated: r.Unrepeated, NeverAccepted: r.NeverAccepted}
 	presence := verifier.PresenceOf(c, row, r.State, t.At, t.now)
 	switch presence {
 	case verifier.Retired:
@@ -385,13 +396,18 @@ func (t *trustCheck) machine(c *lifecycle.Consumer, row *lifecycle.Confirmation,
 
 // stateOf returns the least safe state of a machine for the key pairs, disregarding its retirement.
 func (t *trustCheck) stateOf(row *lifecycle.Confirmation, kids []verifier.Revocation) verifier.Result {
+	return t.leastSafe(row, kids, func(k *verifier.Revocation) verifier.Result { return k.StateOf(row, t.now) })
+}
+
+// leastSafe is stateOf for a whole machine or one of its endpoints.
+func (t *trustCheck) leastSafe(row *lifecycle.Confirmation, kids []verifier.Revocation, stateFor func(*verifier.Revocation) verifier.Result) verifier.Result {
 	least := verifier.Result{State: lifecycle.VerifierLoaded, Detail: "the CA has no valid certificate, so there is nothing to test"}
 	for n := range kids {
-		r := kids[n].StateOf(row, t.now)
-		if n == 0 || !r.State.AtLeast(least.State) {
+		r := stateFor(&kids[n])
+		if n == 0 {
 			least = r
 		}
-		least.TestedAt = min(least.TestedAt, r.TestedAt)
+		least = verifier.LessSafe(least, r)
 	}
 	switch {
 	case least.State.AtLeast(lifecycle.VerifierLoaded) || row.Standing(t.now):

@@ -208,6 +208,10 @@ func (c *call) probeOf(key lifecycle.KeyID, in *wire.ProbeReport) *consumer.Prob
 		p.Refused, p.RefusedKeys = samples(d.Refused), resolve(d.RefusedKeys)
 		p.WithdrawnAccepted, p.WithdrawnRejected = resolve(d.WithdrawnAccepted), resolve(d.WithdrawnRejected)
 	}
+	for _, e := range in.Endpoints {
+		p.Endpoints = append(p.Endpoints, consumer.Endpoint{Target: e.Target, Result: *c.probeOf(key, &e.Result),
+			AcceptedControls: samples(e.AcceptedControls), AcceptsForgery: e.AcceptsForgery, Pending: e.Pending})
+	}
 	return p
 }
 

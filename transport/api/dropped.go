@@ -32,8 +32,9 @@ func (t *crlTracker) revokedCertificates(v *state.View) (revoked health.Revocati
 	}
 	if t.untestable == nil {
 		t.untestable = new(sample.WhyEntryUntestable(v, t.outcome.Index, t.requestID))
+		t.revoked = health.CertificatesRevokedBy(v, t.outcome.Index, t.requestID)
 	}
-	return health.RevokedCertificatesOf(v, state.Revoked{At: t.at, CertIndex: t.outcome.Index, Untestable: *t.untestable}, t.kids)
+	return health.RevokedCertificatesOf(v, state.Revoked{At: t.at, CertIndex: t.outcome.Index, Certificates: t.revoked, Untestable: *t.untestable}, t.kids)
 }
 
 // confirmed reports whether every required consumer has dropped what the request revoked.

@@ -179,6 +179,8 @@ type crlTracker struct {
 	kids      map[string]bool   // see changedKIDs; nil until they are needed
 
 	untestable *string // see sample.WhyEntryUntestable; nil until it is needed
+
+	revoked []state.RevokedCertificate // set with untestable
 }
 
 func (t *crlTracker) progress(v *state.View) publication {

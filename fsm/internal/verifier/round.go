@@ -29,6 +29,17 @@ type Round struct {
 
 	RefusedKeys                          []string
 	WithdrawnAccepted, WithdrawnRejected []string
+
+	// mayCacheStatuses selects coversDespiteCache instead of Covers. Only EndpointMerge sets it.
+	mayCacheStatuses bool
+}
+
+// covers reports whether the rejection of a sample stands for the revocation of another.
+func (r *Round) covers(rejected, other lifecycle.ProbedSample) bool {
+	if r.mayCacheStatuses {
+		return coversDespiteCache(rejected, other)
+	}
+	return Covers(rejected, other)
 }
 
 func (r *Round) isConclusive() bool { return r.Inconclusive == "" && r.HasControl }
@@ -50,7 +61,7 @@ func (r *Round) clears(accepted lifecycle.ProbedSample) bool {
 		}
 		return containsSample(c, accepted)
 	}
-	enforces := func(c Causes) bool { return refuses(c) || (r.proves(c) && anyCovers(c, accepted)) }
+	enforces := func(c Causes) bool { return refuses(c) || (r.proves(c) && r.anyCovers(c, accepted)) }
 	return r.isConclusive() && (slices.ContainsFunc(r.Refused, refuses) || slices.ContainsFunc(r.Rejected, enforces))
 }
 
@@ -60,8 +71,8 @@ func containsSample(list []lifecycle.ProbedSample, s lifecycle.ProbedSample) boo
 	})
 }
 
-func anyCovers(list []lifecycle.ProbedSample, s lifecycle.ProbedSample) bool {
-	return slices.ContainsFunc(list, func(other lifecycle.ProbedSample) bool { return Covers(other, s) })
+func (r *Round) anyCovers(list []lifecycle.ProbedSample, s lifecycle.ProbedSample) bool {
+	return slices.ContainsFunc(list, func(other lifecycle.ProbedSample) bool { return r.covers(other, s) })
 }
 
 func hasExpired(s lifecycle.ProbedSample, now lifecycle.Instant) bool {
@@ -132,7 +143,7 @@ func (r *Round) rejections(previous []lifecycle.ProbedSample) (kept []lifecycle.
 		}
 	}
 	for _, s := range previous {
-		if !anyCovers(kept, s) {
+		if !r.anyCovers(kept, s) {
 			kept = append(kept, s)
 		}
 	}

@@ -3,6 +3,9 @@
 // A machine is tested only if its service was seen to reject a sample of that revocation, of a later one
 // on the same list, or of the key that signed the certificate, and the sample is still revoked.
 //
+// A report with endpoints has its own rules, from format 9 on. Each endpoint must be tested, results outlast
+// an inconclusive round, and a later X.509 revocation counts only as coversDespiteCache describes.
+//
 // The events of Apply depend on these rules, so the result for a revoked key and a report of a released
 // format must not change.
 package verifier
@@ -28,13 +31,33 @@ type Revocation struct {
 
 	// Stands reports whether the revocation for which a sample was rejected is still in force.
 	Stands func(lifecycle.ProbedSample) bool
+
+	// These fields matter only for reports with endpoints.
+	Certificates []Certificate              // that are revoked; if it is empty, they are unknown
+	ClientsOnly  func(consumer string) bool // must be set if Untestable is AlsoForServers
 }
+
+// A Certificate is one of the certificates of a Revocation.
+type Certificate struct {
+	KID      string
+	Serial   string            // "" for any number of unknown certificates
+	Index    uint64            // the entry that put it on the list
+	NotAfter lifecycle.Instant // 0 if unknown
+}
+
+// AlsoForServers is the value of Revocation.Untestable for certificates that authenticate both clients and servers.
+const AlsoForServers = "the certificate is not only for clients, and a probe does not test which servers a service accepts"
 
 // A Result is the state of a machine.
 type Result struct {
 	State    lifecycle.VerifierState
 	Detail   string            // why it is not tested
 	TestedAt lifecycle.Instant // 0 unless it is tested and the time is on record
+
+	// Unrepeated means that the service was tested, but that its probe no longer has a certificate to repeat that.
+	Unrepeated bool
+	// NeverAccepted means that the service rejected a later revocation on the list, which does not count.
+	NeverAccepted bool
 }
 
 func trusts(why string) Result { return Result{State: lifecycle.VerifierTrusts, Detail: why} }
@@ -43,6 +66,9 @@ func loaded(why string) Result { return Result{State: lifecycle.VerifierLoaded, 
 
 // StateOf combines a machine's probe and files. If they disagree, the less safe one counts.
 func (r *Revocation) StateOf(row *lifecycle.Confirmation, now lifecycle.Instant) Result {
+	if len(row.Reported().Endpoints) > 0 {
+		return r.stateOfEndpoints(row, now)
+	}
 	files, probe := r.stateOfFiles(row, now), row.Reported().Probe
 	if probe == nil {
 		return files
@@ -72,9 +98,10 @@ func (r *Revocation) revokesKey() bool { return r.CertIndex == 0 }
 
 func isOfKey(s lifecycle.ProbedSample) bool { return s.Index == 0 }
 
-// isMissedWith reports whether a service that accepts a sample lacks this revocation too.
+// isMissedWith reports whether a service that accepts a sample lacks this revocation too. A test
+// certificate stands for its whole list.
 func (r *Revocation) isMissedWith(accepted lifecycle.ProbedSample) bool {
-	return accepted.KID == r.KID && isOfKey(accepted) == r.revokesKey() && accepted.Index <= r.CertIndex
+	return accepted.KID == r.KID && isOfKey(accepted) == r.revokesKey() && (accepted.Test || accepted.Index <= r.CertIndex)
 }
 
 // isShownBy reports whether a rejection shows that the service enforces this revocation.

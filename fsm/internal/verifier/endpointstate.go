@@ -1,0 +1,155 @@
+package verifier
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// unrepeatedLifetime is how long a machine stays tested for a certificate after its probe has lost the last
+// certificate with which it could repeat the test. It outlasts one missed daily test.
+const unrepeatedLifetime = 2 * lifecycle.Day
+
+// LessSafe combines the results for two endpoints or key pairs of one machine. It prefers a if they have the
+// same state.
+func LessSafe(a, b Result) Result {
+	least := a
+	if !b.State.AtLeast(a.State) {
+		least = b
+	}
+	least.TestedAt = min(a.TestedAt, b.TestedAt)
+	least.Unrepeated = a.Unrepeated || b.Unrepeated
+	return least
+}
+
+// stateOfEndpoints returns the state of the least safe endpoint.
+func (r *Revocation) stateOfEndpoints(row *lifecycle.Confirmation, now lifecycle.Instant) (least Result) {
+	files, endpoints := r.stateOfFiles(row, now), row.Reported().Endpoints
+	for n := range endpoints {
+		result := r.stateOfEndpoint(row, &endpoints[n], files, now)
+		isAboutFiles := result == files && files.State == lifecycle.VerifierTrusts
+		if result.Detail != "" && !isAboutFiles {
+			result.Detail = about(endpoints, endpoints[n].Target, result.Detail)
+		}
+		if n == 0 {
+			least = result
+		}
+		least = LessSafe(least, result)
+	}
+	return least
+}
+
+// StateOfEndpoint is StateOf for one of a machine's endpoints.
+func (r *Revocation) StateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.ProbedEndpoint, now lifecycle.Instant) Result {
+	return r.stateOfEndpoint(row, e, r.stateOfFiles(row, now), now)
+}
+
+func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.ProbedEndpoint, files Result, now lifecycle.Instant) Result {
+	probe, hasFiles := &e.Result, row.Reported().Files != lifecycle.NoFiles
+	accepted := slices.ContainsFunc(probe.Accepted, r.isMissedWith)
+	proof, isProven := r.proofOf(probe.Rejected, now)
+	switch {
+	case accepted && e.IsRemoved():
+		return trusts("the running service accepted a sample, and is no longer probed: probe it again, or retire the machine")
+	case accepted && probe.Inconclusive != "":
+		return trusts("the running service accepted a sample, and its last probe is inconclusive: " + probe.Inconclusive)
+	case accepted:
+		return trusts("the running service accepted a sample")
+	case files.State == lifecycle.VerifierTrusts && (hasFiles || !isProven):
+		return files // without files, it is about a control, which is older than a rejection
+	case e.AcceptsForgery:
+		return silent("the running service accepted a forgery, so it may accept anything")
+	case isProven && proof.State == lifecycle.VerifierTested:
+		return r.ifTestable(proof, row.Consumer)
+	case len(probe.Accepted) > 0:
+		return silent("the running service accepted a sample of another revocation")
+	case isProven:
+		return proof
+	case probe.Inconclusive != "" && !hasFiles:
+		return silent("its probe is inconclusive: " + probe.Inconclusive)
+	case probe.Inconclusive != "" && files.State == lifecycle.VerifierLoaded:
+		return loaded("its probe is inconclusive: " + probe.Inconclusive)
+	case !e.HasControl && files.State == lifecycle.VerifierLoaded && r.Untestable == "":
+		return loaded("its probe has not finished, or has no valid key or certificate to compare with")
+	}
+	return files
+}
+
+// ifTestable returns tested, unless the rejection of a client does not show that the service is safe.
+func (r *Revocation) ifTestable(tested Result, consumer string) Result {
+	switch {
+	case r.Untestable == "" || (r.Untestable == AlsoForServers && r.ClientsOnly(consumer)):
+		return tested
+	case r.Untestable == AlsoForServers:
+		return loaded("it rejected the certificate as a client, but may accept it from a server; if it verifies only clients, " +
+			"record that: chancery consumer register " + consumer + " --replace ... --clients-only")
+	}
+	return loaded(r.Untestable)
+}
+
+// proofOf returns what an endpoint's rejections show: tested, or loaded if they show only that the service
+// has had a list with the revocation. found is false if they show nothing.
+func (r *Revocation) proofOf(rejected []lifecycle.ProbedSample, now lifecycle.Instant) (proof Result, found bool) {
+	certificates := r.Certificates
+	if len(certificates) == 0 || r.revokesKey() || r.Purpose != lifecycle.ForCertificate {
+		certificates = []Certificate{{KID: r.KID, Index: r.CertIndex, NotAfter: lastExpiry(certificates)}}
+	}
+	for n, c := range certificates {
+		result, found := r.proofFor(c, rejected, now)
+		if !found {
+			return Result{}, false
+		}
+		if n == 0 {
+			proof = result
+		}
+		proof = LessSafe(proof, result)
+	}
+	return proof, true
+}
+
+// lastExpiry returns 0 if there is no certificate, or an expiry is unknown.
+func lastExpiry(certificates []Certificate) (last lifecycle.Instant) {
+	for _, c := range certificates {
+		if c.NotAfter == 0 {
+			return 0
+		}
+		last = max(last, c.NotAfter)
+	}
+	return last
+}
+
+// proofFor is proofOf for one certificate, or for the key pair if its Index is 0. Once a status cache has
+// been ruled out, the rejection of any later revocation on the list repeats the test.
+func (r *Revocation) proofFor(c Certificate, rejected []lifecycle.ProbedSample, now lifecycle.Instant) (proof Result, found bool) {
+	revoked := lifecycle.ProbedSample{KID: r.KID, Index: c.Index, Serial: c.Serial}
+	var tested, repeated bool
+	var testedAt, missingSince lifecycle.Instant
+	for _, s := range rejected {
+		if !Covers(s, revoked) || !r.Stands(s) {
+			continue
+		}
+		found = true
+		repeated = repeated || s.MissingSince == 0
+		missingSince = max(missingSince, s.MissingSince)
+		if r.Purpose != lifecycle.ForCertificate || coversDespiteCache(s, revoked) {
+			tested = true
+			testedAt = max(testedAt, s.At)
+		}
+	}
+	hasExpired := c.NotAfter != 0 && now > c.NotAfter
+	switch {
+	case !found:
+	case !tested:
+		proof = loaded("it rejected another revoked certificate, but was never seen to accept that one first, " +
+			"so it may have cached this one as valid")
+		proof.NeverAccepted = true
+	case repeated || hasExpired:
+		proof = Result{State: lifecycle.VerifierTested, TestedAt: testedAt}
+	case now < missingSince.Add(unrepeatedLifetime):
+		proof = Result{State: lifecycle.VerifierTested, TestedAt: testedAt, Unrepeated: true}
+	default:
+		proof = loaded("since " + missingSince.String() + ", its probe has had no revoked certificate with which to repeat the test")
+		proof.Unrepeated = true
+	}
+	return proof, found
+}
