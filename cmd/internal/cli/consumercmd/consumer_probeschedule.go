@@ -359,6 +359,13 @@ func (p *probeSchedule) complete(req *wire.ConfirmTrustSet) {
 	}
 }
 
+// acceptsTestCertificate reports whether an endpoint has accepted a revoked test certificate.
+func (p *probeSchedule) acceptsTestCertificate() bool {
+	return p.result != nil && slices.ContainsFunc(p.samples.Samples, func(s wire.Sample) bool {
+		return s.Test && slices.Contains(p.result.Accepted, s.SampleID)
+	})
+}
+
 // replacesCanaries reports whether a probe has shown, or may soon show, which keys the service has.
 func (p *probeSchedule) replacesCanaries() bool {
 	return len(p.result.Controls) > 0 || slices.ContainsFunc(p.result.Endpoints, func(e wire.EndpointReport) bool {

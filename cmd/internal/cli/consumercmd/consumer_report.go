@@ -242,6 +242,9 @@ func (r *reporter) schedule(done *wire.Confirmed, hasKeys bool) {
 	case done.ListsIgnored: // until the upgrade is finished
 		delay = min(delay, max(6*r.every, 3*listSpacing*r.window()))
 	}
+	if r.probes != nil && r.probes.acceptsTestCertificate() { // the cluster ignores that until the service has had time
+		delay = min(delay, time.Minute)
+	}
 	r.resendAt = now.Add(delay)
 }
 
