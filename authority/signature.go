@@ -35,7 +35,7 @@ func (p *Peer) RecordSignatures(ctx context.Context, c *command.RecordSignatures
 	at := make([]int, 0, len(c.Groups)) // index in judged of each group that is proposed
 	for i := range c.Groups {
 		g := &c.Groups[i]
-		right := v.RightToSign(state.SigningRequest{Node: c.Node, Key: g.Key, Version: g.Version, KID: g.KID, Principal: g.Principal, TokenID: g.TokenID, Admission: g.Admission, Person: g.Person})
+		right := v.RightToSign(state.SigningRequest{Use: v.RecordedUse(g), Node: c.Node, Key: g.Key, Version: g.Version, KID: g.KID, Principal: g.Principal, TokenID: g.TokenID, Admission: g.Admission, Person: g.Person})
 		if right.Lacks&(state.OfCaller&^state.LacksAdmission) != 0 { // Apply reports anything else that is missing
 			why := access.WhyNotSign(&right, g.Key)
 			judged[i] = state.GroupOutcome{Code: state.Denied, Detail: why}

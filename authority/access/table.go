@@ -144,6 +144,7 @@ var Table = []Row{
 	{Route: "consumer.enrol", Words: words("consumer enrol"), Kind: command.KindEnrolConsumer},
 	{Route: "consumer.challenge", Right: ConsumerConfirm},
 	{Route: "consumer.samples", Right: ConsumerConfirm},
+	{Route: "consumer.test-tokens", Right: ConsumerConfirm},
 	{Route: "consumer.end-report", Right: ConsumerConfirm, Kind: command.KindLapseConfirmations},
 	{Route: "consumer.confirm", Words: words("consumer confirm", "consumer run"), Right: ConsumerConfirm, Kind: command.KindRecordConfirmations},
 

@@ -76,6 +76,13 @@ const (
 // CanaryVerb is the Verb of a canary: a test signature with which a verifier proves that it has a public key.
 const CanaryVerb = "key.canary"
 
+// TestTokenVerb is the Verb of a JWT for a consumer's test identity.
+const TestTokenVerb = "jwt.test"
+
+// IsTestVerb reports whether a signature with this Verb only tests a verifier. Reports count those separately,
+// and they do not show that a key is in use.
+func IsTestVerb(verb string) bool { return verb == CanaryVerb || verb == TestTokenVerb }
+
 // Record is one event. Empty strings and zero numbers are left out of the stored
 // line, Allowed is always written.
 type Record struct {

@@ -268,7 +268,7 @@ func (j *Journal) encode(w *waiter, r *Record) error {
 	w.buf = appendBody(w.buf, r, j.node)
 	w.ends = append(w.ends, len(w.buf))
 	if r.countable() {
-		w.uses = append(w.uses, use{r.Kind, r.Key, r.Version, r.KID, r.At, r.Verb == CanaryVerb})
+		w.uses = append(w.uses, use{r.Kind, r.Key, r.Version, r.KID, r.At, IsTestVerb(r.Verb)})
 	}
 	return nil
 }

@@ -27,6 +27,10 @@ const maxTokenBytes = 32 << 10
 // token.
 const skew = lifecycle.Minute
 
+// TestTokenPrefix begins the claim jti of the JWTs that a cluster signs for a consumer's test identity.
+// They are refused, because a cluster may trust one of its own keys as an identity provider.
+const TestTokenPrefix = "chancery-test-"
+
 // IsToken reports whether a bearer token has the form of a JWT. Tokens of this cluster never
 // have it.
 func IsToken(s string) bool { return strings.HasPrefix(s, "eyJ") && strings.Count(s, ".") == 2 }
@@ -82,6 +86,9 @@ func verify(v *state.View, compact string, now lifecycle.Instant) (*token, error
 	said, err := parseClaims(jws.UnsafePayloadWithoutVerification())
 	if err != nil {
 		return nil, err
+	}
+	if strings.HasPrefix(said.text["jti"], TestTokenPrefix) {
+		return nil, errors.New("the token belongs to a consumer's test identity, which cannot log in")
 	}
 	from := said.providers(v)
 	if len(from) == 0 {

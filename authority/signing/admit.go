@@ -79,7 +79,7 @@ func (s *Signer) checkAge(j *job) (now time.Duration, err error) {
 
 func (s *Signer) rightOf(v *state.View, r *Request) state.SigningRight {
 	return v.RightToSign(state.SigningRequest{Use: r.use, Node: s.Ledger.NodeID(), Key: lifecycle.KeyID(r.Key), Version: r.version,
-		Itself: r.use != state.ForCaller && r.needs == "", Principal: r.Caller.Principal, TokenID: r.Caller.TokenID, KeyHash: r.Caller.KeyHash,
+		Itself: r.use != state.ForCaller && r.use != state.ForTestToken && r.needs == "", Principal: r.Caller.Principal, TokenID: r.Caller.TokenID, KeyHash: r.Caller.KeyHash,
 		Admission: r.Caller.Admission, Person: r.Caller.Person, Renews: r.Renews})
 }
 

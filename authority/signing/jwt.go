@@ -52,11 +52,16 @@ func (s *Signer) SignJWT(ctx context.Context, req Request, claims []byte, typ st
 	if err != nil {
 		return nil, err
 	}
+	return s.signClaims(ctx, j, set, typ, ttl)
+}
+
+// signClaims checks and completes the claims of an admitted request, and signs them.
+func (s *Signer) signClaims(ctx context.Context, j *job, set map[string]any, typ string, ttl lifecycle.Milliseconds) (*Token, error) {
 	expires, err := completeClaims(j.right.Key, set, s.Clock().Unix(), ttl)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkClock(req); err != nil {
+	if err := s.checkClock(j.Request); err != nil {
 		return nil, err
 	}
 	kid := j.right.Version.VerifierKID(j.right.Instance.KID)

@@ -23,6 +23,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -77,6 +78,7 @@ type Signer struct {
 	queue        *signqueue.Queue
 	recorder     *SignatureRecorder
 	verified     atomic.Uint64 // round robin for sampled verification
+	testTokens   sync.Map      // testTokenKey to *cachedTestToken
 
 	// Signatures, for metrics. Expired ones were released, and not written in time.
 	Released, Withheld, Expired atomic.Uint64

@@ -24,13 +24,15 @@ func (s *Signer) whyNot(v *state.View, r *Request, right *state.SigningRight) er
 		return authority.Refuse(state.Conflict, "send the request again", "a credential of %s, or its identity provider, has changed since the request was let in: nothing was released", r.Caller.Principal)
 	case lacks&state.OfCaller == state.LacksToken && r.Renews != nil: // its proof was valid, so this is no failed authentication
 		return authority.Refuse(state.Denied, "chancery cert show "+r.Renews.Serial.String(), "%s", right.Denial)
+	case lacks&state.OfCaller != 0 && r.use == state.ForTestToken:
+		return &authority.Denied{Why: whyNoTestToken(v, r, right)}
 	case lacks&state.OfCaller != 0:
 		return &authority.Denied{Why: access.WhyNotSign(right, id)}
 	case lacks&state.LacksKey != 0:
 		return authority.Refuse(state.KeyNotFound, "chancery key list", "there is no key %q", r.Key)
 	case lacks&state.LacksConfirmation != 0:
 		return &ledger.NoLeaseError{Reason: fmt.Sprintf("the cluster was recovered, and %s does not sign until an admin confirms that no revocation was lost: chancery cluster confirm-recovery", id)}
-	case lacks&(state.LacksVersion|state.LacksState) != 0 && (r.use == state.ForCaller || r.use == state.ForAnybody):
+	case lacks&(state.LacksVersion|state.LacksState) != 0 && (r.use == state.ForCaller || r.use == state.ForAnybody || r.use == state.ForTestToken):
 		return whyNotActive(v, right.Key)
 	case lacks&state.LacksVersion != 0:
 		return authority.Refuse(state.VersionNotFound, show, "%s has no version %d", id, r.version)

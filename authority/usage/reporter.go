@@ -218,7 +218,7 @@ func (r *Reporter) catchUp(ctx context.Context, known *lifecycle.LedgerHead, ope
 		switch e.Kind {
 		case audit.SignIntent:
 			u.Intents++
-			if e.Verb != audit.CanaryVerb {
+			if !audit.IsTestVerb(e.Verb) {
 				u.LastAt = e.At
 			}
 		case audit.SignReleased:

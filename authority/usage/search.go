@@ -240,7 +240,7 @@ func (s *search) released(e *audit.Entry) (enough bool) {
 	}
 	if s.ask.Summary {
 		n := DayCount{Day: e.At.UTC().Format(time.DateOnly), Released: 1}
-		if s.ask.Canaries && e.Verb == audit.CanaryVerb {
+		if s.ask.Canaries && audit.IsTestVerb(e.Verb) {
 			n.Canaries = 1
 		}
 		s.count(e.Principal, n)

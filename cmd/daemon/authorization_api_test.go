@@ -284,6 +284,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "consumer.waive", object: "$t-app", body: `{"key":"$t-key","version":1,"gate":"withdraw","comment":"test"}`, want: only(keyManagers)},
 		{name: "consumer.challenge: without the consumer's token", object: consumerChallenge},
 		{name: "consumer.samples: without the consumer's token", object: "$t-app?key=$t-key"},
+		{name: "consumer.test-tokens: without the consumer's token", object: "$t-app", body: `{"key":"$t-key"}`},
 		{name: "consumer.confirm: without the consumer's token", object: "$t-app", body: confirmBody},
 		{name: "consumer.end-report: without the consumer's token", object: "$t-app", body: endReportBody},
 
@@ -396,6 +397,7 @@ func (f *tenantFixture) credentialRows() []matrixRow {
 		with(cookie, apiRow{name: "key.sign: console cookie", object: "$t-key", body: signBody, want: expect{unauthenticated: allTenants}}),
 		with(consumerToken, apiRow{name: "consumer.challenge", object: consumerChallenge, want: owner}),
 		with(consumerToken, apiRow{name: "consumer.samples", object: "$t-app?key=$t-key", want: owner}),
+		with(consumerToken, apiRow{name: "consumer.test-tokens: without a test identity", object: "$t-app", body: `{"key":"$t-key"}`}),
 		with(consumerToken, apiRow{name: "consumer.confirm", object: "$t-app", body: confirmBody, want: owner}),
 		with(consumerToken, apiRow{name: "consumer.end-report", object: "$t-app", body: endReportBody, want: expect{"illegal_transition": asOwner}}), // it is not ephemeral
 		with(consumerToken, apiRow{name: "consumer.show: consumer token", object: "$t-app", want: expect{allowed: asOwner | asRoleRemoved}}),

@@ -44,7 +44,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 		pages = &consoleRelay{local: pages, self: d.node.NodeID(), view: d.node.View, peers: peers}
 	}
 	d.traffic = &trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers}
-	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
+	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, TestTokens: d.testTokenCollector(), Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
 		ForwardTransport: peers,
 		ReadUnregistered: d.readUnregistered,
 		HoldFormat:       d.config.HoldFormat,

@@ -225,6 +225,7 @@ func (d *Daemon) startPeers() error {
 	serveACME(d.peers, d.acmeHTTP, d.acmeRing, d.node.View)
 	serveArchive(d.peers, d.archiver.Load())
 	serveConsumers(d.peers, d.signer, d.consumers)
+	serveTestTokens(d.peers, d.signer)
 	serveCRLs(d.peers, d.crls)
 	d.serveMembers()
 	d.serve("peers", func() error { return d.peers.Serve(d.mux.Listener(tlsmux.Peer)) })

@@ -16,6 +16,7 @@ const (
 	ForNode                 // CRLs and OCSP responder certificates, which existing certificates need
 	BeforeActive            // what a version needs before it is active, such as a certificate request; callers need another role
 	ForAnybody              // timestamps, for whoever asks; the instance needs its certificate
+	ForTestToken            // a JWT of a consumer's test identity, with the active version; the caller is that consumer
 )
 
 // SigningRequest says who asks for a signature, and with which key pair.
@@ -61,7 +62,7 @@ type Lack uint16
 const (
 	LacksCaller       Lack = 1 << iota // the principal is unknown or revoked
 	LacksToken                         // the token is unknown, revoked, expired, unsigned or another principal's, or Denial is set
-	LacksRole                          // the caller is no signer of the key
+	LacksRole                          // the caller is no signer of the key, or for a test token has no test identity for it
 	LacksPermission                    // the key's policy names other callers
 	LacksKey                           // there is no such key
 	LacksVersion                       // the key has no such version
@@ -114,12 +115,16 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 		}
 		lacks(LacksAdmission, !x.admits(s.Caller, r.Admission))
 	}
-	s.otherRows = r.Person != "" || r.Renews != nil
+	s.otherRows = r.Person != "" || r.Renews != nil || r.Use == ForTestToken
 	if s.personRevoked = x.PersonRevokedSince(r.Person, r.Admission); s.personRevoked {
 		s.Lacks, s.Denial = s.Lacks|LacksToken, fmt.Sprintf("the logins of %s were revoked during the request", r.Person)
 	}
 	if !r.Itself && r.Use != BeforeActive {
-		lacks(LacksRole, s.Caller == nil || !s.Caller.SignsWith(r.Key))
+		if r.Use == ForTestToken {
+			lacks(LacksRole, !x.getsTestTokens(s.Caller, s.Key))
+		} else {
+			lacks(LacksRole, s.Caller == nil || !s.Caller.SignsWith(r.Key))
+		}
 		lacks(LacksPermission, s.Key != nil && !s.Key.Policy.AllowsCaller(r.Principal))
 	}
 	lacks(LacksMembership, s.Node == nil || !s.Node.Signs())

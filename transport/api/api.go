@@ -38,17 +38,18 @@ import (
 // Config configures an API. A request that needs a nil field is answered with not_available,
 // unless the field says otherwise.
 type Config struct {
-	Node      string // this node's name
-	Version   string // this node's release; "" = unknown
-	Service   *authority.Service
-	Signer    *signing.Signer
-	Issuing   *issuing.Service  // nil = this node issues no certificates
-	ACME      *acme.Service     // nil = this node binds no ACME accounts
-	Consumers *consumer.Service // nil = this node accepts no confirmations
-	Sets      *publish.Cache    // shared with the public listener; nil = a cache of its own
-	Clock     func() time.Time  // wall time; nil = time.Now
-	Logger    *slog.Logger      // nil = slog.Default
-	Metrics   prometheus.Registerer
+	Node       string // this node's name
+	Version    string // this node's release; "" = unknown
+	Service    *authority.Service
+	Signer     *signing.Signer
+	Issuing    *issuing.Service            // nil = this node issues no certificates
+	ACME       *acme.Service               // nil = this node binds no ACME accounts
+	Consumers  *consumer.Service           // nil = this node accepts no confirmations
+	TestTokens *signing.TestTokenCollector // nil = this node serves no JWTs of test identities
+	Sets       *publish.Cache              // shared with the public listener; nil = a cache of its own
+	Clock      func() time.Time            // wall time; nil = time.Now
+	Logger     *slog.Logger                // nil = slog.Default
+	Metrics    prometheus.Registerer
 
 	// ForwardTransport connects to the API listeners of other nodes over TLS, with the
 	// cluster's CA and without a client certificate. nil = callers are told which node to

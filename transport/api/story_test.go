@@ -375,7 +375,7 @@ func isList(r *route) bool {
 // ofOnes tells routes where it also counts who somebody is: a consumer speaks for itself, and a
 // proposal names those who are asked.
 func ofOnes(r *route) bool {
-	return r.name == "consumer.challenge" || r.name == "consumer.samples" || r.name == "consumer.confirm" || r.name == "consumer.end-report" || strings.HasPrefix(r.name, "proposal.")
+	return r.name == "consumer.challenge" || r.name == "consumer.samples" || r.name == "consumer.test-tokens" || r.name == "consumer.confirm" || r.name == "consumer.end-report" || strings.HasPrefix(r.name, "proposal.")
 }
 
 func quoted(b []byte) string {

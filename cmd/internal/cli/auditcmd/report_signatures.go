@@ -87,8 +87,11 @@ func signaturesView(r *wire.SignatureReport, format string) output.View {
 	add := func(outcome string, list []wire.SignatureUse) {
 		for _, u := range list {
 			outcome := outcome
-			if u.Verb == audit.CanaryVerb && format == output.FormatTable { // the other formats have the verb
-				outcome = "canary"
+			if audit.IsTestVerb(u.Verb) && format == output.FormatTable { // the other formats have the verb
+				outcome = "test"
+				if u.Verb == audit.CanaryVerb {
+					outcome = "canary"
+				}
 			}
 			v.AddRow(u.RequestID, output.Time(u.At), u.Node, output.Number(u.Version), u.Caller, outcome, digestCell(u.Digest), u.RequestID, u.KID, string(u.Remote), u.Verb, output.Number(u.Index), output.Number(u.Seq), u.Hash)
 		}
@@ -111,7 +114,7 @@ func completeness(s *cmdutil.Session, r *wire.SignatureReport) {
 	if s.String("cursor") == "" {
 		s.Notef("%d released, %d without a known outcome", r.Released-r.Canaries, r.Open)
 		if r.Canaries > 0 {
-			s.Notef("also %d canaries: test signatures with which verifiers prove that they have the public key", r.Canaries)
+			s.Notef("also %d canaries: test signatures with which verifiers prove that they have the public key, or probe a service", r.Canaries)
 		}
 		var callers []string
 		for _, c := range r.Callers {
