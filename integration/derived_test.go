@@ -84,7 +84,7 @@ const checkedAtUse = "every signature and renewal checks the current row"
 var derivesNothing = map[string]string{
 	"auth.can-i": onlyData, "consumer.confirm": onlyData, "consumer.end-report": onlyData, "issuer.csr": onlyData, "key.verify": onlyData, "login.challenge": onlyData, "lookup": onlyData,
 	"node.reapply": onlyData, "node.remove-orphan": onlyData, "node.reprovision": onlyData,
-	"key.sign": expiresOrIsRevoked, "key.sign-batch": expiresOrIsRevoked, "key.jwt": expiresOrIsRevoked,
+	"key.sign": expiresOrIsRevoked, "key.sign-batch": expiresOrIsRevoked, "key.jwt": expiresOrIsRevoked, "consumer.test-tokens": expiresOrIsRevoked,
 	"auth.renew":        "a client certificate grants nothing unless its key is registered",
 	"consumer.register": "it adds a principal, which the review of the log must find",
 	"consumer.change":   "it changes a principal, which the review of the log must find",

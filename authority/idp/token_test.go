@@ -87,6 +87,12 @@ func unsigned(claims string) string {
 	return part(`{"alg":"none"}`) + "." + part(claims) + "."
 }
 
+func TestTestTokenCannotLogIn(t *testing.T) {
+	f := newFixture(t)
+	f.is(f.provider.Token(audience, "repository_id", "1", "ref", "refs/heads/main", "jti", "1"), "ci")
+	f.refused(f.provider.Token(audience, "repository_id", "1", "ref", "refs/heads/main", "jti", idp.TestTokenPrefix+"1"), "test identity")
+}
+
 func TestIdentify(t *testing.T) {
 	f := newFixture(t)
 	good := []any{"repository_id", "1", "ref", "refs/heads/main", "sub", "repo:a/b", "jti", "77"}

@@ -181,6 +181,7 @@ func (f *peerFixture) matrix() matrix {
 		{verb: "sign-canaries", want: trusted, request: func(t *testing.T, _ subject) string {
 			return toJSON(t, canariesReq{signing.Canary{Consumer: "app", Instance: "host", Key: "strict", KID: strictKID(f.n1), Nonce: nonce}, []int{0}})
 		}},
+		{verb: verbTestToken + ": without a test identity", request: literal(`{"key":"strict","consumer":"app","request_id":"1"}`)},
 		{verb: "answer-challenge", want: trusted, request: literal(`{"challenge":"expired","consumer":"app","instance":"host","key":"strict"}`)},
 		{verb: "answer-challenges", want: trusted, request: literal(`[{"challenge":"expired","consumer":"app","instance":"host","key":"strict"}]`)},
 		{verb: "list-unregistered", want: trusted, request: literal(`{}`)},
@@ -293,7 +294,7 @@ const noArchive outcome = "no such archive file"
 var peerErrors = errorMessages{
 	denied: {"may not do", "is quarantined", "the sender is not who", "wrong_sender", "only members get", "gets no status certificate",
 		"its own certificate only", "must issue its own", "has no say", "the node may not sign", "has no instance", "cannot use its instance",
-		"signed by its own instance", "was not signed by node", "another node announced it", "is not a member"},
+		"signed by its own instance", "was not signed by node", "another node announced it", "is not a member", "has no test identity"},
 	incomplete:   {"the envelope for node", "has not announced", "a transport key must be"},
 	noArchive:    {"has no archive file"},
 	notDestroyed: {"nobody asked for this version to be erased"},

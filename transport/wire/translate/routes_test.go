@@ -17,7 +17,7 @@ import (
 var unsignedRoutes = []string{
 	// These propose no command in the caller's name.
 	"key.sign", "key.jwt", "key.verify", "ssh.sign", "issuer.csr", "login.challenge", "auth.can-i", "auth.renew", "lookup",
-	"node.rebuild", "node.remove-orphan", "cluster.transfer-leader",
+	"node.rebuild", "node.remove-orphan", "cluster.transfer-leader", "consumer.test-tokens",
 	// These withdraw trust.
 	"key.suspend", "rotation.pause", "rotation.rollback", "token.revoke", "source.revoke", "idp.remove", "cert.revoke", "cert.revoke-one",
 	"issuer.import-crl", "proposal.reject", "proposal.withdraw", "node.reapply", "acme.rotate-secret", "cluster.rotate-gossip-key",
