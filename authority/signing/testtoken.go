@@ -151,12 +151,14 @@ func whyNoTestToken(v *state.View, r *Request, right *state.SigningRight) string
 		return fmt.Sprintf("the principal of consumer %s was revoked", name)
 	case v.TestIdentity(name) == nil:
 		return fmt.Sprintf("consumer %s has no test identity: register it with --probe-as and --probe-audience", name)
+	case right.Token != nil && right.Token.Unsigned:
+		return "the cluster requires signed changes, and none has accepted this token's enrolment: run the command that chancery consumer enrol printed"
+	case !v.TestIdentity(name).AllowsToken(r.Caller.TokenID):
+		return fmt.Sprintf("this token may not use the test identity of %s, for example because it is older: run chancery consumer register %[1]s --again, and enrol again", name)
 	case right.Lacks&state.LacksRole != 0:
 		return fmt.Sprintf("the test identity of %s gets no JWTs of %s: that needs a JWT key for which the consumer is registered, and --probe-audience", name, r.Key)
 	case right.Lacks&state.LacksPermission != 0:
 		return fmt.Sprintf("the policy of %s lets only %v sign: add %s to its allowed_callers", r.Key, right.Key.Policy.AllowedCallers, name)
-	case right.Token != nil && right.Token.Unsigned:
-		return fmt.Sprintf("the cluster requires signed changes, and the token from an enrolment is unsigned: give the agent one from chancery token create %s", name)
 	case right.Denial != "":
 		return right.Denial
 	}

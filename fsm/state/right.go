@@ -121,7 +121,7 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 	}
 	if !r.Itself && r.Use != BeforeActive {
 		if r.Use == ForTestToken {
-			lacks(LacksRole, !x.getsTestTokens(s.Caller, s.Key))
+			lacks(LacksRole, !x.getsTestTokens(s.Caller, r.TokenID, s.Key))
 		} else {
 			lacks(LacksRole, s.Caller == nil || !s.Caller.SignsWith(r.Key))
 		}

@@ -7,14 +7,14 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// getsTestTokens reports whether a principal is a consumer of a JWT key, and has a test identity for it.
-// That takes the place of the role signer in the right to sign.
-func (r rows) getsTestTokens(p *lifecycle.Principal, k *lifecycle.Key) bool {
+// getsTestTokens reports whether a principal is a consumer of a JWT key, and has a test identity that
+// its token may use. That takes the place of the role signer in the right to sign.
+func (r rows) getsTestTokens(p *lifecycle.Principal, tokenID string, k *lifecycle.Key) bool {
 	if p == nil || k == nil || k.Purpose != lifecycle.ForToken {
 		return false
 	}
 	identity := r.TestIdentity(p.Name)
-	if identity == nil || identity.Audience == "" || !r.Consumer(p.Name).Lists(k.ID) {
+	if identity == nil || identity.Audience == "" || !identity.AllowsToken(tokenID) || !r.Consumer(p.Name).Lists(k.ID) {
 		return false
 	}
 	return slices.ContainsFunc(p.Grants, func(g lifecycle.Grant) bool { return g.Role == lifecycle.ConsumerRole && g.Matches(k.ID) })
@@ -23,7 +23,7 @@ func (r rows) getsTestTokens(p *lifecycle.Principal, k *lifecycle.Key) bool {
 // RecordedUse returns the use under which the signatures of a strict key are recorded. Test identities
 // exist from Format 9 on, so earlier entries keep their outcomes.
 func (r rows) RecordedUse(g *command.SignatureGroup) Use {
-	if r.TestIdentity(g.Principal) != nil && r.getsTestTokens(get[lifecycle.Principal](r.hot, TablePrincipals, g.Principal), r.Key(g.Key)) {
+	if r.TestIdentity(g.Principal) != nil && r.getsTestTokens(get[lifecycle.Principal](r.hot, TablePrincipals, g.Principal), g.TokenID, r.Key(g.Key)) {
 		return ForTestToken
 	}
 	return ForCaller
