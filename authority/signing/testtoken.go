@@ -43,12 +43,12 @@ type TestToken struct {
 // TestTokenBasis identifies the identity and the policy from which the claims of a test token were built.
 type TestTokenBasis struct {
 	IdentityIndex uint64 `json:"identity_index"`
-	KeyRevision   uint64 `json:"key_revision"`
+	PolicyVersion uint64 `json:"policy_version"`
 }
 
 // testTokenBasis must only be called with a state that grants the right to sign.
 func testTokenBasis(v *state.View, r *Request) TestTokenBasis {
-	return TestTokenBasis{IdentityIndex: v.TestIdentity(r.Caller.Principal).Index, KeyRevision: v.Key(lifecycle.KeyID(r.Key)).Rev}
+	return TestTokenBasis{IdentityIndex: v.TestIdentity(r.Caller.Principal).Index, PolicyVersion: v.Key(lifecycle.KeyID(r.Key)).PolicyVersion}
 }
 
 type testTokenKey struct {

@@ -212,6 +212,7 @@ func TestTestTokensEndWithTheRightToSign(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newProbeFixture(t, nil)
 			f.mustCollect(2)
+			index := f.ledger.View().Position().Index + 1
 			f.afterSecond = func() error {
 				end(f)
 				return nil
@@ -219,7 +220,7 @@ func TestTestTokensEndWithTheRightToSign(t *testing.T) {
 			if tokens, err := f.collect("api"); err == nil {
 				t.Errorf("%d tokens were released after the change", len(tokens))
 			}
-			if v := f.ledger.View(); v.Fence(v.Position().Index) == nil {
+			if f.ledger.View().Fence(index) == nil {
 				t.Error("the change opened no fence")
 			}
 			f.afterSecond = nil

@@ -2,10 +2,12 @@ package api
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -18,6 +20,10 @@ func TestConsumerGetsTestTokens(t *testing.T) {
 		}}
 	})
 	n.create(wire.CreateKey{Name: "api", Purpose: lifecycle.ForToken, Alg: lifecycle.ES256, Owner: "o", BusinessReason: "r"})
+	admin := n.ledger.View().Principal("admin")
+	grants := append(slices.Clone(admin.Grants), lifecycle.Grant{Role: lifecycle.Signer, Keys: "api"})
+	n.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: admin.Name, Kind: admin.Kind, Grants: grants,
+		SSHKeys: admin.SSHKeys, Certs: admin.Certs}})
 	register := func(name string, identity *wire.TestIdentity) (enrolment string) {
 		t.Cleanup(func() { delete(secrets, name) })
 		r := wire.RegisterConsumer{Name: name, Owner: "o", Keys: []string{"api"}, TestIdentity: identity}
@@ -47,7 +53,7 @@ func TestConsumerGetsTestTokens(t *testing.T) {
 
 	n.ledger.RequireSignatures(t)
 	enrol("late", lateEnrolment)
-	if e := refused(t, ask("late", "late"), wire.Denied); !strings.Contains(e.Error(), "signed changes") {
+	if e := refused(t, ask("late", "late"), wire.Denied); !strings.Contains(e.Error(), "without a signature") {
 		t.Errorf("an unsigned token is denied with %q", e)
 	}
 }
