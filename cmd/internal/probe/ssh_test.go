@@ -105,3 +105,22 @@ func TestSSHAvoidsPenalties(t *testing.T) {
 		}
 	}
 }
+
+func TestSSHWithATestIdentity(t *testing.T) {
+	ca := newSSHCA()
+	revoked, stranger := asTest(ca.issue("root")), ca.issue("ada")
+	samples := certificates(stranger, ca.issue("ada"), asTest(ca.issue("root")))
+	samples.Samples, samples.TestIdentity = append(samples.Samples, revoked), "root"
+	config := sshd(revoked, 0)
+	config.ServerVersion = "SSH-2.0-OpenSSH_9.8"
+	p := newProber(t, Config{URL: "ssh://ada@" + serveSSH(t, config)})
+	connections := 0
+	p.sleep = func(context.Context, time.Duration) { connections++ }
+	r := p.Run(t.Context(), samples)
+	if len(r.Rejected) != 1 || r.Rejected[0] != revoked.SampleID {
+		t.Errorf("got %+v, want only the test certificate rejected", r)
+	}
+	if want := 2 + sshTestRepeats + 1; connections != want { // the control twice, and the stranger's sample once
+		t.Errorf("%d connections, want %d", connections, want)
+	}
+}
