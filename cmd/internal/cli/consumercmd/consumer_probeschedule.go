@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -43,12 +44,13 @@ type probeSchedule struct {
 	wakeReporter func()
 
 	// Only the reporter uses these.
-	result         *wire.ProbeReport // the last that probe has returned, without ages
-	ended          []time.Time       // when the round of each endpoint in result ended
-	hasKeyControls bool              // the controls are signatures, not certificates
-	trustSet       trustSetID        // when the samples were last fetched
-	fetchAt        time.Time         // when to fetch them again without a change
-	pollAt         time.Time         // when to wake for that; zero if --every suffices
+	result         *wire.ProbeReport     // the last that probe has returned, without ages
+	reports        []wire.EndpointReport // that result combines
+	ended          []time.Time           // when the round of each report ended
+	hasKeyControls bool                  // the controls are signatures, not certificates
+	trustSet       trustSetID            // when the samples were last fetched
+	fetchAt        time.Time             // when to fetch them again without a change
+	pollAt         time.Time             // when to wake for that; zero if --every suffices
 	pausedSince    time.Time
 
 	// mu guards the endpoints, their rounds and these fields. Only the reporter writes these.
@@ -328,7 +330,7 @@ func (p *probeSchedule) collect() bool {
 			return false
 		}
 	}
-	p.result, p.ended = probe.Combine(reports), ended
+	p.result, p.reports, p.ended = probe.Combine(reports), reports, ended
 	if p.samples.ByEndpoint {
 		p.result.Endpoints = reports
 	}
@@ -351,8 +353,15 @@ func (p *probeSchedule) complete(req *wire.ConfirmTrustSet) {
 	}
 	p.completeDetails(&report, oldest)
 	req.Probe = &report
-	if p.hasKeyControls && !p.readsOneKey && p.replacesCanaries() {
+	if !p.hasKeyControls || p.readsOneKey {
+		return
+	}
+	if len(report.Controls) > 0 {
 		req.Verified = nil // the accepted controls are the proofs
+	}
+	maps.DeleteFunc(req.Verified, func(kid string, _ []int) bool { return p.mayLack(kid) })
+	if len(req.Verified) == 0 {
+		req.Verified = nil
 		if len(req.VerifiedAlgorithm) == 0 {
 			req.Challenge = ""
 		}
@@ -366,10 +375,14 @@ func (p *probeSchedule) acceptsTestCertificate() bool {
 	})
 }
 
-// replacesCanaries reports whether a probe has shown, or may soon show, which keys the service has.
-func (p *probeSchedule) replacesCanaries() bool {
-	return len(p.result.Controls) > 0 || slices.ContainsFunc(p.result.Endpoints, func(e wire.EndpointReport) bool {
-		return len(e.Result.Controls) > 0 || (e.Pending && p.samples.Paused == "")
+// mayLack reports whether an endpoint has accepted other keys than kid, or is still being probed. A rotation
+// does not wait for one whose probe is inconclusive or paused.
+func (p *probeSchedule) mayLack(kid string) bool {
+	return slices.ContainsFunc(p.reports, func(e wire.EndpointReport) bool {
+		if e.Pending {
+			return p.samples.Paused == ""
+		}
+		return len(e.Result.Controls) > 0 && !slices.Contains(e.Result.Controls, kid)
 	})
 }
 
