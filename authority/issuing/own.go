@@ -37,7 +37,11 @@ func (s *Service) actor(v *state.View) string {
 
 // issueOwn signs one of the cluster's own certificates with this node's instance.
 func (s *Service) issueOwn(ctx context.Context, v *state.View, w ownCertificate) error {
-	ca, err := s.prepareCA(v, w.parent)
+	prepare := s.prepareCA
+	if w.profile == lifecycle.ProfileOCSP {
+		prepare = s.prepareResponderCA
+	}
+	ca, err := prepare(v, w.parent)
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,12 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 		}
 	}
 	tasks = slices.Concat(tasks, crossTasks(v, self, now), instanceTasks(v, self, now), responderTasks(v, self, now))
-	tasks = slices.DeleteFunc(tasks, func(t Task) bool { return chainExpired(v, t.Parent, now) })
+	tasks = slices.DeleteFunc(tasks, func(t Task) bool {
+		if t.Kind == lifecycle.ProfileOCSP && earlierChain(v, t.Parent, now) != nil {
+			return false
+		}
+		return chainExpired(v, t.Parent, now)
+	})
 	// A quarantined node could use a certified key outside the cluster's control.
 	return slices.DeleteFunc(tasks, func(t Task) bool {
 		return t.Node.Distrusted() || t.Instance != nil && v.Node(t.Instance.Node).Distrusted()

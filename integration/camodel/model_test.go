@@ -101,6 +101,7 @@ func TestCAModel(t *testing.T) {
 // TestRareHistories runs the seeds of the long target that have found a disagreement.
 func TestRareHistories(t *testing.T) {
 	for name, seed := range map[string]int{
+		"newest chain expires before an earlier one":     521,
 		"compromised outside CA in one chain":            796,
 		"certificate that was renewed twice":             5224,
 		"release below a lost CA key":                    6599,

@@ -176,7 +176,7 @@ func above(v *state.View, kid string, former []byte) (list [][]byte) {
 	if ca == nil {
 		return nil
 	}
-	between, _ := issuing.Path(issuing.Chain(v, ca))
+	between := issuing.ResponderPath(v, ca, v.Clock())
 	if former != nil && len(between) > 0 {
 		between = append([][]byte{former}, between[1:]...)
 	}
