@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/internal/rehearsal"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // WhyUntestable explains why a machine cannot become tested for a revocation. It returns "" if the
-// cluster has the samples for that.
+// cluster has the samples for that, or an automatic test is coming.
 func (s *Service) WhyUntestable(ctx context.Context, v *state.View, r state.Revoked, m state.Verifier) (string, error) {
 	if r.Untestable != "" {
 		return r.Untestable, nil
@@ -40,8 +41,17 @@ func (s *Service) WhyUntestable(ctx context.Context, v *state.View, r state.Revo
 		return "the CA has no valid certificate, so there is nothing to test", nil
 	}
 	for _, kid := range untested {
-		switch {
-		case slices.ContainsFunc(offered, func(s lifecycle.ProbedSample) bool { return r.IsTestedBy(s, kid) }):
+		hasSample := slices.ContainsFunc(offered, func(s lifecycle.ProbedSample) bool { return r.IsTestedBy(s, kid) })
+		switch name := m.Consumer.Name; {
+		case rehearsal.Applies(v, name, m.Key, kid):
+			// A probe that logs in cannot offer the certificates of others.
+			if hasSample && len(v.TestIdentity(name).PublicKey) == 0 {
+				continue
+			}
+			if why, err := rehearsal.WhyNoTest(v, v.TestSeries(m.Key, name, kid), r.CertIndex, s.now()); why != "" || err != nil {
+				return why, err
+			}
+		case hasSample:
 		case r.CertIndex != 0:
 			return "no stored, unexpired client certificate of the same CA key was revoked with it or later", nil
 		case key.Purpose.HasSamples():

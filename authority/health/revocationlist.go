@@ -112,7 +112,7 @@ func (lists *RevocationLists) read(c Cluster, kid string, whyUntestable func([]b
 	if recovered || list.lasting != tally.Lasting {
 		list = revocationList{epoch: position.Epoch, lasting: tally.Lasting}
 	}
-	if tally.RevokedIndex > list.revokedIndex {
+	if tally.LastRealChange() > list.revokedIndex {
 		reader := listReader{view: c.View, tally: tally, now: min(c.Now, c.View.Clock()), whyUntestable: whyUntestable, list: list}
 		if err := reader.update(); err != nil {
 			return revocationList{}, err
@@ -142,7 +142,7 @@ func (r *listReader) update() error {
 	if err := read(); err != nil {
 		return err
 	}
-	r.list.revokedIndex = r.tally.RevokedIndex
+	r.list.revokedIndex = r.tally.LastRealChange()
 	r.prune()
 	return nil
 }
@@ -159,9 +159,9 @@ func (r *listReader) changesInLog() (tracked []lifecycle.Serial, untracked []lif
 		if changesList && (l.KID == "" || l.KID == r.tally.KID) {
 			tracked = append(tracked, l.Serials...)
 			untracked = append(untracked, l.Untracked...)
-			complete = complete || l.Index == r.tally.RevokedIndex
+			complete = complete || l.Index == r.tally.LastRealChange()
 		}
-		return l.Index <= r.tally.RevokedIndex
+		return l.Index <= r.tally.LastRealChange()
 	})
 	return tracked, untracked, complete && err == nil // the events may be archived
 }
@@ -225,7 +225,7 @@ func (r *listReader) addTracked(serials []lifecycle.Serial) error {
 			return err
 		}
 		for _, row := range rows {
-			if row == nil || row.Revocation == nil || row.IssuerKID != r.tally.KID { // only expired ones are archived
+			if row == nil || row.Revocation == nil || row.IsRoutineRevocation() || row.IssuerKID != r.tally.KID { // only expired ones are archived
 				continue
 			}
 			if err := r.addCertificate(row); err != nil {

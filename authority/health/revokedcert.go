@@ -172,11 +172,11 @@ func (a *Acceptance) changedLists(ca lifecycle.KeyID) (out []state.Revoked) {
 	for _, ver := range view.Versions(ca) {
 		for _, i := range view.PublicKeys(ver) {
 			tally := view.CertTally(i.KID)
-			if tally.RevokedIndex == 0 {
+			if tally.LastRealChange() == 0 {
 				continue
 			}
 			if own := view.CACertByKID(i.KID); own == nil || tally.Lasting || !a.hasExpired(own, tally) {
-				out = append(out, listRevocation(ca, i.KID, tally.RevokedIndex, a.cluster.Now))
+				out = append(out, listRevocation(ca, i.KID, tally.LastRealChange(), a.cluster.Now))
 			}
 		}
 	}

@@ -239,7 +239,7 @@ func (a *Acceptance) check(key lifecycle.KeyID) {
 	}
 	for _, ver := range view.Versions(key) {
 		for _, i := range view.PublicKeys(ver) {
-			if index := view.CertTally(i.KID).RevokedIndex; index != 0 && i.InTrustSet(ver) {
+			if index := view.CertTally(i.KID).LastRealChange(); index != 0 && i.InTrustSet(ver) {
 				a.recordOutdated(listRevocation(key, i.KID, index, a.cluster.Now))
 			}
 		}

@@ -185,7 +185,7 @@ func (s *Service) checkRenewal(v *state.View, r *Renewal) (*lifecycle.Certificat
 	if der == nil {
 		return nil, nil, authority.Refuse(state.CertificateNotFound, "chancery cert issue", "serial %s: %s", r.Serial, UntrackedRenewalRule)
 	}
-	if old == nil || old.Profile == lifecycle.ProfileCA || old.Profile == lifecycle.ProfileOCSP || old.NodeTLS() || old.SSH() {
+	if old == nil || old.Profile == lifecycle.ProfileCA || old.Profile == lifecycle.ProfileOCSP || old.NodeTLS() || old.SSH() || old.Test {
 		return nil, nil, authority.Refuse(state.CertificateNotFound, "chancery cert list", "no certificate with serial %s can be renewed", r.Serial)
 	}
 	cert, err := x509.ParseCertificate(der)

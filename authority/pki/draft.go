@@ -58,6 +58,8 @@ type Order struct {
 	Unstored  bool                   // the cluster will have no record of it
 	AllowCA   bool                   // the requester may have a CA certificate
 	Reserved  []string               // DNS names that such a CA must not be able to certify
+
+	namesAuthorized bool // see DraftTest
 }
 
 // ErrOrder is wrapped by every refusal of an order, except those about its names or its
@@ -108,6 +110,9 @@ const maxSignatureBytes = 600
 
 // identity returns the authorized subject and alternative names of an order.
 func (ca *CA) identity(o Order) (Subject, Names, error) {
+	if o.namesAuthorized {
+		return ca.testIdentity(o)
+	}
 	p := &o.Profile.Terms
 	fixedNames, err := o.Profile.fixedNames(o.Requester)
 	if err != nil {

@@ -23,6 +23,7 @@ const (
 	// These limit the work of a search.
 	maxRevoked    = 512 // newest entries of a revocation list that are considered
 	maxCandidates = 8   // samples of one CA key
+	maxNewest     = 2   // controls of one subject key and CA key
 	maxQueries    = 512 // first pages of certificates
 	maxExtraPages = 64  // later pages, of all queries; each covers up to 50,000 certificates
 
@@ -111,7 +112,7 @@ func (s *search) stamps() (revoked, issued string) {
 	var r, i []byte
 	for _, ca := range s.cas {
 		t := s.view.CertTally(ca.kid)
-		r, i = fmt.Appendln(r, ca.kid, int64(ca.revokedAt), ca.trusted, len(ca.chain), t.RevokedIndex), fmt.Appendln(i, t.IssuedIndex)
+		r, i = fmt.Appendln(r, ca.kid, int64(ca.revokedAt), ca.trusted, len(ca.chain), t.LastRealChange()), fmt.Appendln(i, t.IssuedIndex)
 	}
 	return string(r), string(i)
 }
@@ -126,6 +127,10 @@ func (s *search) run() (set *Set, complete bool, err error) {
 			complete = complete && p.hasSameNames()
 		}
 	}
+	if len(s.subjectKeys) > 0 {
+		s.addNewest(set)
+		complete = false
+	}
 	// A rotation needs a control of each CA key.
 	for _, ca := range s.cas {
 		if !ca.trusted || slices.ContainsFunc(set.Controls, func(c Sample) bool { return c.KID == ca.kid }) {
@@ -134,6 +139,7 @@ func (s *search) run() (set *Set, complete bool, err error) {
 		found := false
 		for c := range s.unrevoked(ca, nil) {
 			set.addControl(c)
+			set.Controls[len(set.Controls)-1].onlyForCA = true
 			found = true
 			break
 		}
@@ -141,6 +147,28 @@ func (s *search) run() (set *Set, complete bool, err error) {
 	}
 	set.sortAndLimit(maxSamples)
 	return set, complete, s.err
+}
+
+// addNewest adds the newest valid certificates of each subject key as controls. A person may revoke one
+// of them to test a service, which shows something only if the probe has seen it accepted.
+func (s *search) addNewest(set *Set) {
+	for _, q := range s.subjectQueries() {
+		q.From, q.States, q.Limit = s.now.Add(minValidity), []lifecycle.CertState{lifecycle.CertIssued}, state.MaxCertPage
+		rows := s.page(q, true) // ordered by serial number, and so by time
+		for _, ca := range s.cas {
+			added := 0
+			for _, row := range slices.Backward(rows) {
+				if !ca.trusted || added == maxNewest {
+					break
+				}
+				if c := s.candidate(ca, row); c != nil {
+					set.addControl(c)
+					set.Controls[slices.IndexFunc(set.Controls, func(have Sample) bool { return have.Serial == c.Serial })].mustBeSeen = true
+					added++
+				}
+			}
+		}
+	}
 }
 
 // A pair lacks its control if there is none. A rejection then shows nothing, but an acceptance does.
@@ -327,7 +355,11 @@ func (s *search) newestRevoked(kid string) []*lifecycle.Certificate {
 			newest, cutoff = newest[:maxRevoked], newest[maxRevoked]
 		}
 	}
+	tests := s.view.TestSerials()
 	_, s.err = s.view.EachRevoked(kid, func(e state.RevokedEntry) bool {
+		if tests[e.Serial] {
+			return true
+		}
 		var fields, date cryptobyte.String
 		der, next := cryptobyte.String(e.DER), entry{serial: e.Serial}
 		if e.NotAfter < s.now.Add(minValidity) || !der.ReadASN1(&fields, asn1.SEQUENCE) || !fields.SkipASN1(asn1.INTEGER) || !fields.ReadAnyASN1Element(&date, nil) {
@@ -355,7 +387,7 @@ func (s *search) newestRevoked(kid string) []*lifecycle.Certificate {
 
 // page returns the first page of a query, or with follow, the first that is not empty.
 func (s *search) page(q state.CertQuery, follow bool) []*lifecycle.Certificate {
-	id := fmt.Sprintf("%q %q %q %x %d %v", q.KID, q.Name, q.Profile, q.SPKIHash, int64(q.From), q.States)
+	id := fmt.Sprintf("%q %q %q %x %d %v %d", q.KID, q.Name, q.Profile, q.SPKIHash, int64(q.From), q.States, q.Limit)
 	if rows, ok := s.pages[id]; ok || s.err != nil || len(s.pages) == maxQueries {
 		return rows
 	}
@@ -371,12 +403,18 @@ func (s *search) page(q state.CertQuery, follow bool) []*lifecycle.Certificate {
 	}
 }
 
-// candidate returns nil unless the row is a valid client certificate of ca.
+// candidate returns nil unless the row is a valid client certificate of ca. All consumers share the result
+// of a search, so it has no test certificates; see WithTests.
 func (s *search) candidate(ca *caKey, row *lifecycle.Certificate) *candidate {
 	// A list from the time of a released hold rejects the certificate, and so could pass for a new one.
-	if row.IssuerKID != ca.kid || row.NotBefore > s.now || row.WasHeld || s.err != nil {
+	if row.IssuerKID != ca.kid || row.NotBefore > s.now || row.WasHeld || row.Test || s.err != nil {
 		return nil
 	}
+	return s.parse(ca, row)
+}
+
+// parse returns nil unless the row is a client certificate.
+func (s *search) parse(ca *caKey, row *lifecycle.Certificate) *candidate {
 	c, ok := s.parsed[row.Serial]
 	if !ok {
 		var raw []byte

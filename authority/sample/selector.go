@@ -45,11 +45,14 @@ type Sample struct {
 	Serial      lifecycle.Serial
 	Certificate []byte
 	Chain       [][]byte
+	Test        bool // it is for the consumer's test identity
 
 	revokedAt  lifecycle.Instant
 	listed     bool // the certificate is revoked, not its CA
 	controlled bool // the set has a control for the certificate
 	sameNames  bool // that control has its names
+	mustBeSeen bool // a control that may be revoked next, so the probe must offer it first
+	onlyForCA  bool // a control that represents its CA key, and belongs to no sample
 }
 
 // Digest identifies what a probe with the set can show. It ignores which unrevoked certificate
@@ -68,6 +71,9 @@ func (s *Set) Digest() string {
 	var kids []string
 	for _, control := range s.Controls {
 		kids = append(kids, control.KID)
+		if control.mustBeSeen {
+			kids = append(kids, control.Serial.String())
+		}
 	}
 	fmt.Fprintln(h, slices.Compact(slices.Sorted(slices.Values(kids))))
 	return fmt.Sprintf("sha256:%x", h.Sum(nil))

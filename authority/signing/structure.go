@@ -65,6 +65,12 @@ func (s *Signer) SignBeforeActive(ctx context.Context, req Request, version uint
 	return s.SignStructure(ctx, req, st)
 }
 
+// SignTestCertificate signs a certificate for a consumer's test identity, with the active version.
+func (s *Signer) SignTestCertificate(ctx context.Context, req Request, st Structure) (Signature, error) {
+	req.use = state.ForTestCertificate
+	return s.SignStructure(ctx, req, st)
+}
+
 // SignTimestamp signs a timestamp, for whoever asks.
 func (s *Signer) SignTimestamp(ctx context.Context, req Request, st Structure) (Signature, error) {
 	req.use = state.ForAnybody

@@ -16,6 +16,7 @@ func (d *Daemon) startIssuing(ctx context.Context) {
 	d.background(func() { d.issuing.Run(ctx) })
 	d.background(func() { d.issuing.KeepCertificates(ctx) })
 	d.background(func() { d.issuing.KeepNodeTLS(ctx) })
+	d.background(func() { d.issuing.KeepTestCertificates(ctx, &audited{d.node, d.journal}) })
 	sweeper := &issuing.Sweeper{Ledger: &audited{d.node, d.journal}, Clock: time.Now, Log: d.log}
 	d.sweeper.Store(sweeper)
 	d.background(func() { sweeper.Run(ctx) })

@@ -195,6 +195,8 @@ func examples() []Body {
 			{Serial: exampleSerial(2), Reason: lifecycle.CertificateHold}}},
 		&ReleaseCertificates{Serials: []lifecycle.Serial{exampleSerial(2)}, Comment: "found again"},
 		&AbandonIntents{Serials: []lifecycle.Serial{exampleSerial(1), exampleSerial(2)}},
+		&OfferTestCertificates{Serials: []lifecycle.Serial{exampleSerial(1)}},
+		&RevokeTestCertificates{Serials: []lifecycle.Serial{exampleSerial(1)}},
 		&PruneRevoked{Serials: []lifecycle.Serial{exampleSerial(1)}},
 		&WarnExpiring{From: lifecycle.CertMark{NotAfter: 1767355200000, Serial: exampleSerial(1)}, To: lifecycle.CertMark{NotAfter: 1767355200000, Serial: exampleSerial(9)},
 			Serials: []lifecycle.Serial{exampleSerial(2), exampleSerial(3)}},

@@ -131,6 +131,8 @@ type Certificate struct {
 	// OfferedIndex is the entry from which on probes are given a test certificate that the cluster will
 	// revoke. It is 0 before that, and for a control. From Format 9 on.
 	OfferedIndex uint64 `cbor:"44,keyasint,omitempty" json:",omitempty"`
+	// TestUse is unknown for a test certificate whose record never arrived. From Format 9 on.
+	TestUse TestUse `cbor:"45,keyasint,omitempty" json:",omitempty"`
 }
 
 // UnusedBefore returns a log index before which no verifier can have seen the certificate. A verifier
@@ -173,7 +175,7 @@ func (c *Certificate) Late(now Instant) bool {
 
 // ToRenew reports whether somebody has to renew the certificate if it is still needed.
 func (c *Certificate) ToRenew() bool {
-	return c.State == CertIssued && c.ReplacedBy == nil && c.Profile != ProfileCA && c.Profile != ProfileOCSP && c.Instance == "" && !c.NodeTLS()
+	return c.State == CertIssued && c.ReplacedBy == nil && c.Profile != ProfileCA && c.Profile != ProfileOCSP && c.Instance == "" && !c.NodeTLS() && !c.Test
 }
 
 // Names returns the names that a verifier may match, including the common name, each once and
@@ -213,7 +215,7 @@ func (m CertMark) Before(other CertMark) bool {
 // successor, and lives longer than the warning time. The cluster renews its responder
 // certificates itself, and ssh sign does not link an SSH certificate to the one it replaces.
 func (c *Certificate) NeedsWarning() bool {
-	return c.State == CertIssued && !c.SSH() && c.ReplacedBy == nil && c.Profile != ProfileOCSP && c.Instance == "" && c.NotAfter-c.NotBefore > Instant(2*ExpiryWarning)
+	return c.State == CertIssued && !c.SSH() && !c.Test && c.ReplacedBy == nil && c.Profile != ProfileOCSP && c.Instance == "" && c.NotAfter-c.NotBefore > Instant(2*ExpiryWarning)
 }
 
 // IndexNames returns names as in the index of certificates.
@@ -291,6 +293,12 @@ type CertTally struct {
 
 	// ImportedIndex is the last entry that imported a certificate. From Format 6 on.
 	ImportedIndex uint64 `cbor:"22,keyasint,omitempty"`
+
+	// HasTests means that the key has signed a test certificate. Only OnCRL, Intents and the two indexes
+	// above count those. The next fields are maintained from then on. From Format 9 on.
+	HasTests         bool   `cbor:"23,keyasint,omitempty" json:",omitempty"`
+	RealRevokedIndex uint64 `cbor:"24,keyasint,omitempty" json:",omitempty"` // read it with LastRealChange
+	CompromiseIndex  uint64 `cbor:"25,keyasint,omitempty" json:",omitempty"` // the last entry that revoked a certificate as compromised
 }
 
 // HasUnstored reports whether an unstored certificate may be valid at now.

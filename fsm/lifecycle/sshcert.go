@@ -25,6 +25,8 @@ type SSHCertFacts struct {
 	NotBefore Instant
 	NotAfter  Instant
 	CA        []byte // public key of the CA
+
+	Extensions []byte // still encoded
 }
 
 const (
@@ -72,7 +74,7 @@ func ReadSSHCertificate(blob []byte) (c SSHCertFacts, err error) {
 	}
 	from, to := r.uint64(), r.uint64()
 	r.string() // critical options
-	r.string() // extensions
+	c.Extensions = r.string()
 	r.string() // reserved
 	c.CA = r.string()
 	c.TBS = blob[:len(blob)-len(r.rest)]

@@ -97,7 +97,7 @@ var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersio
 	TableCertificates, TableCertDERs, TableRevoked, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
 	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableWithdrawals, TableRecorded,
 	TableImportedCerts, TableImportedKeys, TableImportBatches,
-	TableImportedKIDs, TableParentCRLs, TableRevokedSources, TablePersonNames, TableSamples, TableAccountUse, TableArchives, TableArchiveBlocks, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
+	TableImportedKIDs, TableParentCRLs, TableRevokedSources, TablePersonNames, TableSamples, TableTestSeries, TableAccountUse, TableArchives, TableArchiveBlocks, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
 
 // Hot reports whether the table's rows are also kept decoded in memory.
 func (t Table) Hot() bool {

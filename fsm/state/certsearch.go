@@ -14,7 +14,8 @@ import (
 
 // CertQuery selects certificates. Empty fields select all. The most selective field that is
 // set decides which index is read, and so the order of the results: Name, SPKIHash,
-// Requester, the times, or the issuer.
+// Requester, the times, or the issuer. Only a query by SPKIHash or for lifecycle.ProfileTest
+// finds test certificates.
 type CertQuery struct {
 	Name      string // any name in it, in full or with '*' for any run of characters: "web-*", "*.a.test"
 	SPKIHash  []byte
@@ -279,6 +280,7 @@ func (f *finder) fits(c *lifecycle.Certificate) bool {
 	switch {
 	case f.kids != nil && !slices.Contains(f.kids, kidBytes(c.IssuerKID)),
 		len(q.States) > 0 && !slices.Contains(q.States, c.State),
+		c.Test && q.Profile != lifecycle.ProfileTest && len(q.SPKIHash) == 0,
 		q.Node != "" && c.Node != q.Node,
 		q.Requester != "" && c.Requester != q.Requester,
 		f.person != nil && !f.person.has(c.Person, c.PersonSub),

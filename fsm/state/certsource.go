@@ -139,6 +139,9 @@ func whyFirstKeyCompromised(cold Reader, c *lifecycle.Certificate) (why string) 
 // whySourcesCannotRenew returns why a certificate's sources do not let its key alone renew it, or "" if
 // they do. It reads only hot rows.
 func (r rows) whySourcesCannotRenew(c *lifecycle.Certificate) string {
+	if c.Test {
+		return fmt.Sprintf("certificate %s is a test certificate", c.Serial)
+	}
 	if c.SourceBinding == lifecycle.SourceAltered {
 		return fmt.Sprintf("the record of certificate %s does not match its serial number, so a leader may be compromised", c.Serial)
 	}

@@ -162,7 +162,7 @@ func (x *tx) revokeKeyOf(c *lifecycle.Certificate, serial string) {
 	slices.Reverse(serials)
 	x.endKeyRenewals(c, serials)
 	listed := map[lifecycle.KeyID]bool{c.Issuer: true}
-	for _, s := range serials {
+	for _, s := range x.testCertificatesOfKey(serials) {
 		if len(x.along) >= maxAlong || x.alongSeen >= maxAlongSeen {
 			return
 		}

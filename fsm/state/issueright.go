@@ -45,6 +45,9 @@ func parseRequest(b []byte) (serial lifecycle.Serial, digest []byte) {
 
 // checkProfile checks a certificate against its profile and the cluster's settings.
 func (x *tx) checkProfile(is *lifecycle.Issuer, it *command.IssueItem) Outcome {
+	if it.Test != lifecycle.NotForTests {
+		return x.checkTestItem(it)
+	}
 	if x.isNodeTLS(it.Profile, it.Requester) {
 		return x.checkNodeTLS(it)
 	}
@@ -166,6 +169,12 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 	}
 	if c.Profile == lifecycle.ProfileOCSP {
 		r.Use = ForNode
+	}
+	if c.Test {
+		if o := x.checkTestIdentity(c); !o.OK() {
+			return o
+		}
+		r.Use, r.Itself = ForTestCertificate, true
 	}
 	right := x.rightToSign(&r)
 	if o := x.refuseUse(&r, &right); !o.OK() {

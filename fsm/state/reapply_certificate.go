@@ -67,7 +67,7 @@ func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.C
 				x.keepSubject(old, x.untracked(c.ID))
 			}
 			x.coldPut(TableUntracked, untrackedKey(c.ID), command.Marshal(old))
-			x.tally(c.ID.KID).RevokedIndex = x.index
+			x.noteListChange(x.tally(c.ID.KID), merged.Reason)
 			x.followImportedCA(c.ID, &merged)
 			if x.Cluster().Format >= command.Format7 {
 				issuer, _ := x.findUntrackedIssuer(c.ID.KID)

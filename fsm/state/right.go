@@ -12,11 +12,12 @@ import (
 type Use uint8
 
 const (
-	ForCaller    Use = iota // requested by a caller, with the active version
-	ForNode                 // CRLs and OCSP responder certificates, which existing certificates need
-	BeforeActive            // what a version needs before it is active, such as a certificate request; callers need another role
-	ForAnybody              // timestamps, for whoever asks; the instance needs its certificate
-	ForTestToken            // a JWT of a consumer's test identity, with the active version; the caller is that consumer
+	ForCaller          Use = iota // requested by a caller, with the active version
+	ForNode                       // CRLs and OCSP responder certificates, which existing certificates need
+	BeforeActive                  // what a version needs before it is active, such as a certificate request; callers need another role
+	ForAnybody                    // timestamps, for whoever asks; the instance needs its certificate
+	ForTestToken                  // a JWT of a consumer's test identity, with the active version; the caller is that consumer
+	ForTestCertificate            // a certificate of a consumer's test identity, with the active version; the node itself asks
 )
 
 // SigningRequest says who asks for a signature, and with which key pair.
@@ -154,7 +155,7 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 	lacks(LacksCertificate, r.Use == ForAnybody && s.Instance != nil && !s.Instance.Certified(x.clock))
 	if ca := x.chainOf(r, &s); ca != nil && x.enforces(command.Format7) {
 		s.RevokedCA, s.otherRows = x.enforcedRevocation(ca), true
-		if s.RevokedCA == nil && r.Use == ForCaller && x.enforces(command.Format8) {
+		if s.RevokedCA == nil && (r.Use == ForCaller || r.Use == ForTestCertificate) && x.enforces(command.Format8) {
 			s.RevokedCA = x.WithdrawnRoot(ca, x.clock)
 		}
 		lacks(LacksChain, s.RevokedCA != nil)
@@ -169,7 +170,8 @@ func (x *tx) chainOf(r *SigningRequest, s *SigningRight) *lifecycle.CACert {
 	switch {
 	case r.Use == ForAnybody && s.Instance != nil && s.Instance.Certificate != nil:
 		return x.caCertByKID(s.Instance.Certificate.IssuerKID)
-	case r.Use == ForCaller && !r.Itself && s.Key.Purpose == lifecycle.ForCertificate:
+	case s.Key.Purpose != lifecycle.ForCertificate:
+	case r.Use == ForCaller && !r.Itself, r.Use == ForTestCertificate:
 		return x.CACert(r.Key, s.Version.Number, r.Node)
 	}
 	return nil

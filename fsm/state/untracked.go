@@ -115,7 +115,8 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 		return nil, refuse(CertificateRevoked, string(it.ID.Serial), "the certificate was revoked at %s (%s)", old.At, old.Reason)
 	}
 	x.keepSubject(row, old)
-	t.RevokedIndex, t.LastNotAfter = x.index, max(t.LastNotAfter, it.NotAfter)
+	x.noteListChange(t, row.Reason)
+	t.LastNotAfter = max(t.LastNotAfter, it.NotAfter)
 	x.coldPut(TableUntracked, untrackedKey(it.ID), command.Marshal(row))
 	return row, Outcome{}
 }
@@ -140,7 +141,7 @@ func (x *tx) releaseUntracked(id lifecycle.UntrackedID, comment string) Outcome 
 	t := x.tally(id.KID)
 	t.Held--
 	t.OnCRL--
-	t.RevokedIndex = x.index
+	x.noteListChange(t, "")
 	x.followImportedCA(id, nil)
 	x.followEndedHold(id)
 	x.record(Leaf{Kind: EventCertReleased, Key: issuer, KID: id.KID, Untracked: []lifecycle.RawSerial{id.Serial},

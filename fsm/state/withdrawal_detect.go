@@ -346,6 +346,7 @@ func (d *detector) trackedCertificate(entry *write) {
 	}
 	c := decodeRow[lifecycle.Certificate](d.tx, row.new)
 	switch {
+	case c.CompletedTest(): // records are never deleted, and there is a test every day; see revokeTestCertificates
 	case entry.new != nil:
 		d.add(certificateWithdrawal(c.Issuer, describeCertificate(c, d.coldGet), c.Revocation))
 	case entry.old != nil && c.Revocation == nil:

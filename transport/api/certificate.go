@@ -222,7 +222,7 @@ func first(list []string) string {
 }
 
 func (c *call) certificate(row *lifecycle.Certificate, renewal health.CertificateRenewal) wire.Certificate {
-	w := wire.Certificate{Serial: row.Serial.String(), Issuer: string(row.Issuer), IssuerKID: row.IssuerKID, IssuerNode: nodeName(c.snap.View, row.Node),
+	w := wire.Certificate{Serial: row.Serial.String(), Test: row.Test, Issuer: string(row.Issuer), IssuerKID: row.IssuerKID, IssuerNode: nodeName(c.snap.View, row.Node),
 		Profile: row.Profile, SAN: wire.SAN{DNS: notNil(row.DNS), IP: notNil(row.IPs), URI: notNil(row.URIs), Email: notNil(row.Emails), Login: row.Logins, Host: row.Hosts, UPN: row.UPNs}, CA: row.CA, Instance: row.Instance,
 		NotBefore: wire.Time(row.NotBefore), NotAfter: wire.Time(row.NotAfter), RenewAfter: renewAfter(row.Serial, row.NotBefore, row.NotAfter),
 		Status: certStatus(row, c.now()), Requester: row.Requester, Person: row.Person.Name(), PersonID: row.Person, PersonSub: row.PersonSub, SPKISHA256: hex.EncodeToString(row.SPKIHash),

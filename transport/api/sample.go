@@ -48,6 +48,13 @@ func (c *call) samples() (any, error) {
 	if set, err = set.WithAccepted(v, key, machines, subjectKeys, c.now()); err != nil {
 		return nil, err
 	}
+	if set, err = set.WithTests(v, key, con.Name, subjectKeys, c.now()); err != nil {
+		return nil, err
+	}
+	testIdentity := ""
+	if identity := v.TestIdentity(con.Name); identity != nil {
+		testIdentity = identity.Name
+	}
 	extended := c.query.Has(wire.QueryInstance) && v.Cluster().Format >= command.Format8
 	if extended {
 		if set, err = set.WithWithdrawn(v, key, machines); err != nil {
@@ -55,7 +62,7 @@ func (c *call) samples() (any, error) {
 		}
 	}
 	return wire.Samples{Key: string(id), Purpose: key.Purpose, Digest: set.Digest(), Samples: wireSamples(v, set.Samples), Controls: wireSamples(v, set.Controls),
-		Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: extended && v.Cluster().Format >= command.Format9,
+		TestIdentity: testIdentity, Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: extended && v.Cluster().Format >= command.Format9,
 		Paused: whyPaused(key)}, nil
 }
 
@@ -98,7 +105,7 @@ func (c *call) subjectKeys() (hashes [][]byte, err error) {
 func wireSamples(v *state.View, samples []sample.Sample) []wire.Sample {
 	out := make([]wire.Sample, len(samples))
 	for n, s := range samples {
-		out[n] = wire.Sample{SampleID: wire.SampleID{KID: s.KID}, Alg: s.Alg, PublicKey: s.PublicKey, Signature: s.Signature, Certificate: s.Certificate, Chain: s.Chain}
+		out[n] = wire.Sample{SampleID: wire.SampleID{KID: s.KID}, Alg: s.Alg, PublicKey: s.PublicKey, Signature: s.Signature, Certificate: s.Certificate, Chain: s.Chain, Test: s.Test}
 		if s.Certificate != nil {
 			out[n].Serial = s.Serial.String()
 		} else {

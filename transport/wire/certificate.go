@@ -277,6 +277,8 @@ type Certificate struct {
 	Instance string `json:"instance,omitempty"` // kid of the cluster's own key pair that it certifies
 	Imported bool   `json:"imported,omitempty"` // issued outside the cluster; it has no profile, requester or node
 
+	Test bool `json:"test,omitempty"` // the cluster issued it for the test identity of the consumer in Requester
+
 	// Sources has the credential that requested it, and the nodes that certified its key.
 	Sources []lifecycle.Source `json:"sources,omitempty"`
 

@@ -100,7 +100,8 @@ func newCmdCertList() *cmdutil.Command {
 		Summary: "list certificates",
 		Description: `
 			On a terminal, the table omits the cluster's own CA, OCSP responder and node certificates.
-			Piped output and the other formats, such as -o wide, include them.`,
+			Piped output and the other formats, such as -o wide, include them. To list the certificates with
+			which the cluster tests consumers, add --profile test-identity.`,
 		Examples: []string{
 			"chancery cert list --leaf",
 			"chancery cert list --status current --expires-before 7d",
@@ -233,6 +234,9 @@ func certView(c *wire.Certificate) output.View {
 	}
 	if c.CA {
 		v.AddField("ca", "subordinate CA outside the cluster")
+	}
+	if c.Test {
+		v.AddField("test", "the cluster issued it to test consumer "+c.Requester)
 	}
 	return v
 }

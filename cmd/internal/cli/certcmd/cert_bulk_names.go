@@ -120,7 +120,7 @@ func (f filterCheck) profile() error {
 		return nil
 	}
 	profiles, err := listNames(f, (*client.Client).Profiles, func(p wire.Profile) string { return p.Name })
-	profiles = append(profiles, lifecycle.ProfileCA, lifecycle.ProfileOCSP, lifecycle.ProfileNode)
+	profiles = append(profiles, lifecycle.ProfileCA, lifecycle.ProfileOCSP, lifecycle.ProfileNode, lifecycle.ProfileTest)
 	if err != nil || slices.Contains(profiles, name) {
 		return err
 	}

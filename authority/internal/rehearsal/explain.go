@@ -1,0 +1,58 @@
+package rehearsal
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// Applies reports whether the key pair kid of a CA issues or has issued test certificates for a consumer.
+func Applies(v *state.View, consumer string, key lifecycle.KeyID, kid string) bool {
+	version := v.VersionByKID(kid)
+	if version == nil || version.Key != key || v.TestIdentityFor(consumer, key) == nil {
+		return false
+	}
+	purpose := v.Key(key).Purpose
+	return purpose == lifecycle.ForCertificate || purpose == lifecycle.ForSSH
+}
+
+// WhyNoTest explains why a consumer's test certificates cannot test a revocation, or returns "" if they have
+// or will. certIndex is the entry that revoked certificates of the series' CA key, or 0 if that key is revoked.
+func WhyNoTest(v *state.View, s *lifecycle.TestSeries, certIndex uint64, now lifecycle.Instant) (string, error) {
+	p := planner{view: v, now: now}
+	if certIndex == 0 || !IsTrusted(v, s.KID, now) {
+		if stockOf(v, s, now).hasControl {
+			return "", nil
+		}
+		return fmt.Sprintf("CA key %s has no valid test certificate for %s, and cannot issue one", s.KID, s.Consumer), nil
+	}
+	last := s.LastOffer(v.TestIdentity(s.Consumer).Index)
+	why := afterRevocation
+	switch {
+	case last == nil || last.OfferedIndex < certIndex || now > last.NotAfter:
+		if v.CertTally(s.KID).CompromiseIndex >= certIndex {
+			why = afterCompromise
+		}
+	case last.IsOffered() || s.Misses == 0:
+		return "", nil
+	case s.Misses > maxRetries:
+		return fmt.Sprintf("no machine of %s accepted its last %d test certificates: check that the service admits its test identity; the next test is at midnight UTC", s.Consumer, s.Misses), nil
+	default:
+		why = retry
+	}
+	if s.Listed() >= maxListed[why] {
+		return fmt.Sprintf("%s has %d test certificates on the revocation list, so it has only daily tests until some expire", s.Consumer, s.Listed()), nil
+	}
+	if p.spareFor(why, s, last) != nil {
+		return "", nil
+	}
+	if refusal, err := v.WhyProbeKeyRefused(s.Consumer, s.Key); refusal != "" || err != nil {
+		return fmt.Sprintf("the probe key of %s cannot be certified (%s): run chancery consumer register %[1]s --again, and enrol it with --probe-key", s.Consumer, refusal), err
+	}
+	if slices.ContainsFunc(v.InstancesByKID(s.KID), func(i *lifecycle.Instance) bool { return Issues(v, i.Node, s.Key, s.KID) }) {
+		return "", nil
+	}
+	return fmt.Sprintf("CA key %s no longer issues, and the test certificates that it issued for %s have run out", s.KID, s.Consumer), nil
+}
