@@ -26,7 +26,7 @@ type Probe struct {
 
 // listGrace is how long a service whose agent reports no revocation list may take to load one. The shipped
 // timer for crl fetch runs every minute.
-const listGrace = 5 * lifecycle.Minute
+const listGrace = 3 * lifecycle.Minute
 
 // ProbedSample is a stored signature of KID or, if Serial is set, a certificate.
 type ProbedSample struct{ KID, Serial string }
