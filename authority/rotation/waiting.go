@@ -149,6 +149,8 @@ func waitsForConsumers(holdouts []state.ConsumerStatus, since lifecycle.Instant)
 			w.Detail += ", none ever for this key"
 		case h.Still > 0:
 			w.Detail += fmt.Sprintf(", %d still have it", h.Still)
+		case h.Probe != "":
+			w.Detail += ", and " + string(h.Probe)
 		}
 		out = append(out, w)
 	}

@@ -16,6 +16,33 @@ type ConsumerStatus struct {
 	Lapsed   bool              // it has confirmed before, and all its confirmations have expired
 	Still    int               // gate withdraw: instances that said they still use a kid of the version; for a new algorithm, those that have not proven it
 	Waiver   *lifecycle.Waiver // lets the gate open without this consumer; nil = none
+
+	Probe ProbeObstacle // gate activate: why a probe keeps an instance from confirming; "" if none does
+}
+
+// A ProbeObstacle is a reason why a probe has not proven a new key.
+type ProbeObstacle string
+
+const (
+	ProbeRefusesKey   ProbeObstacle = "a probed service refuses the new key"
+	ProbeInconclusive ProbeObstacle = "a machine without files has an inconclusive probe"
+	ProbeUndecided    ProbeObstacle = "a probe has yet to see its service accept the new key"
+)
+
+// probeObstacle explains why an instance has not confirmed the kids of a new version.
+func probeObstacle(r *lifecycle.Confirmation, want gateKIDs) ProbeObstacle {
+	probe, hasFiles := r.Reported().Probe, r.Reported().Files != lifecycle.NoFiles
+	switch {
+	case probe == nil || len(want.trusted) == 0:
+		return ""
+	case slices.ContainsFunc(probe.RefusedKeys, func(kid string) bool { return listed(want.trusted, kid) }):
+		return ProbeRefusesKey
+	case !hasFiles && probe.Inconclusive != "":
+		return ProbeInconclusive
+	case !hasFiles || contains(r.KIDs, want.trusted):
+		return ProbeUndecided
+	}
+	return ""
 }
 
 // Blocks reports whether the gate waits for this consumer.
@@ -178,6 +205,8 @@ func (v *View) consumerStatus(c *lifecycle.Consumer, key lifecycle.KeyID, gate l
 		case gate == lifecycle.GateActivate:
 			if len(want.trusted) > 0 && contains(r.KIDs, want.trusted) && contains(r.Proven, want.provable) {
 				h.Have++
+			} else if h.Probe == "" {
+				h.Probe = probeObstacle(r, want)
 			}
 		case slices.ContainsFunc(want.ever, func(kid string) bool { return listed(r.KIDs, kid) }):
 			h.Still++
