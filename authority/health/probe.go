@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -11,16 +12,42 @@ import (
 // they do. A consumer has at most one notice with each code.
 func (c Cluster) ProbeNotices() []Finding {
 	p := &problems{Status: Status{Cluster: c}, topic: AboutConsumers}
+	unrepeated := sync.OnceValue(c.StillAccepting().unrepeatedTests)
 	for _, con := range c.View.Consumers() {
 		if con.RetiredAt == 0 && con.Class == lifecycle.Required {
-			p.probes(con)
+			p.probes(con, unrepeated)
 		}
 	}
 	return p.found
 }
 
-func (p *problems) probes(c *lifecycle.Consumer) {
-	var failing, keeping []*lifecycle.Confirmation
+// unrepeatedTests returns the machines that were tested for an unexpired certificate, and whose probe can no
+// longer repeat that.
+func (a *Acceptance) unrepeatedTests() map[machineID]bool {
+	found := map[machineID]bool{}
+	a.cluster.View.EachKey("", func(k *lifecycle.Key) bool {
+		if !signsCertificates(k) {
+			return true
+		}
+		for _, r := range a.certificateRevocations(k.ID) {
+			for _, m := range a.cluster.View.ActiveVerifiers(r, a.cluster.Now) {
+				if m.Unrepeated {
+					found[machineID{m.Consumer.Name, m.Key, m.Instance}] = true
+				}
+			}
+		}
+		return true
+	})
+	return found
+}
+
+// missesSample is a cheap precondition of unrepeatedTests, which reads revocation lists.
+func missesSample(e lifecycle.ProbedEndpoint) bool {
+	return slices.ContainsFunc(e.Result.Rejected, func(s lifecycle.ProbedSample) bool { return s.MissingSince != 0 })
+}
+
+func (p *problems) probes(c *lifecycle.Consumer, unrepeated func() map[machineID]bool) {
+	var failing, keeping, outdated []*lifecycle.Confirmation
 	hasRejected := false
 	rows := p.View.Confirmations(c.Name)
 	for _, row := range rows {
@@ -33,6 +60,9 @@ func (p *problems) probes(c *lifecycle.Consumer) {
 		}
 		if len(probe.Withdrawn) > 0 {
 			keeping = append(keeping, row)
+		}
+		if slices.ContainsFunc(row.Report.Endpoints, missesSample) && unrepeated()[machineID{c.Name, row.Key, row.Instance}] {
+			outdated = append(outdated, row)
 		}
 		hasRejected = hasRejected || probe.HasRejected || len(probe.Rejected) > 0
 	}
@@ -48,11 +78,32 @@ func (p *problems) probes(c *lifecycle.Consumer) {
 		add(codeWithdrawnAccepted, keeping[0].Key, "make the service replace its keys when it reloads, or it would keep a revoked key too",
 			"consumer %s of %s still accepts a withdrawn version of %s on %s", c.Name, c.Owner, keeping[0].Key, machineNames(keeping))
 	}
+	if len(outdated) > 0 {
+		add(codeTestOutdated, outdated[0].Key, p.testIdentityHint(c),
+			"the probe of consumer %s of %s can no longer test a revoked certificate of %s on %s", c.Name, c.Owner, outdated[0].Key, machineNames(outdated))
+	}
 	inUse := c.EnrolledAt != 0 || len(rows) > 0
-	if inUse && !hasRejected && slices.ContainsFunc(c.Keys, p.canBeProbed) {
-		add(codeConsumerUntested, "", "give its agent a probe, and rehearse a revocation: docs/guides/verifiers.md#rehearse",
+	if inUse && !hasRejected && !c.NoProbe && slices.ContainsFunc(c.Keys, p.canBeProbed) {
+		add(codeConsumerUntested, "", p.untestedHint(c, rows),
 			"no probe has seen consumer %s of %s reject a key or certificate", c.Name, c.Owner)
 	}
+}
+
+func (p *problems) testIdentityHint(c *lifecycle.Consumer) string {
+	if p.View.TestIdentity(c.Name) != nil {
+		return "chancery consumer show " + c.Name
+	}
+	return "give it a test identity: chancery consumer register " + c.Name + " --replace ... --probe-as NAME"
+}
+
+func (p *problems) untestedHint(c *lifecycle.Consumer, rows []*lifecycle.Confirmation) string {
+	switch {
+	case !slices.ContainsFunc(rows, func(row *lifecycle.Confirmation) bool { return row.Reported().Probe != nil }):
+		return "give its agent a probe: docs/guides/verifiers.md; if none exists for it, chancery consumer register " + c.Name + " --replace ... --no-probe"
+	case slices.ContainsFunc(c.Keys, func(id lifecycle.KeyID) bool { return signsCertificates(p.View.Key(id)) }):
+		return p.testIdentityHint(c)
+	}
+	return "wait for the next rotation of its key, which tests it, and check its probe: chancery consumer show " + c.Name
 }
 
 func (p *problems) canBeProbed(id lifecycle.KeyID) bool {
@@ -65,6 +116,47 @@ func machineNames(rows []*lifecycle.Confirmation) string {
 		return rows[0].Instance
 	}
 	return fmt.Sprintf("%s and %d more", rows[0].Instance, len(rows)-1)
+}
+
+// ReportText describes the result of a machine's probe. It returns "" if there is none.
+func ReportText(r lifecycle.VerifierReport) string {
+	switch {
+	case len(r.Endpoints) == 1:
+		return EndpointText(r.Endpoints[0])
+	case len(r.Endpoints) == 0 || hasFault(r.Probe):
+		return ProbeText(r.Probe)
+	}
+	rejecting := 0
+	for _, e := range r.Endpoints {
+		if e.Result.HasRejected {
+			rejecting++
+		}
+	}
+	return fmt.Sprintf("%d of %d endpoints have rejected something revoked, and none has failed", rejecting, len(r.Endpoints))
+}
+
+func hasFault(p *lifecycle.ProbeResult) bool {
+	return p.Failed() || len(p.RefusedKeys)+len(p.Withdrawn) > 0
+}
+
+// EndpointText describes the result of probing one endpoint.
+func EndpointText(e lifecycle.ProbedEndpoint) string {
+	isRepeated := func(s lifecycle.ProbedSample) bool { return s.MissingSince == 0 }
+	switch {
+	case e.IsRemoved():
+		return "accepted a revoked key or certificate, and is no longer probed"
+	case len(e.Result.Accepted) > 0:
+		return "accepted a revoked key or certificate"
+	case hasFault(&e.Result):
+		return ProbeText(&e.Result)
+	case !e.HasControl:
+		return "no result: the probe has not finished, or has no valid key or certificate to compare with"
+	case len(e.Result.Rejected) > 0 && !slices.ContainsFunc(e.Result.Rejected, isRepeated):
+		return "accepts what is valid; the revoked certificates that it rejected are no longer available"
+	case e.Result.HasRejected:
+		return "accepts what is valid, and rejected what is revoked"
+	}
+	return "accepts what is valid; nothing revoked has been tested yet"
 }
 
 // ProbeText describes the result of a probe. It returns "" if p is nil.

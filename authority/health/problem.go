@@ -97,6 +97,7 @@ const (
 	codeProbeFailing          Code = "probe_failing"
 	codeWithdrawnAccepted     Code = "withdrawn_key_accepted"
 	codeConsumerUntested      Code = "consumer_untested"
+	codeTestOutdated          Code = "consumer_test_outdated"
 	codeKeyCertificateInvalid Code = "key_certificate_invalid"
 	codeRevokedCAAccepted     Code = "revoked_ca_accepted"
 	codeTaskFailing           Code = "task_failing"

@@ -18,7 +18,7 @@ var (
 	custodyProblems = prometheus.NewDesc("chancery_custody_problems", "Number of key and CRL problems that chancery status reports, by problem code.", []string{"code", "severity"}, nil)
 	leakedVerifiers = prometheus.NewDesc("chancery_leaked_key_verifiers", "Number of verifier machines in each state, summed over all compromised keys. Those that trust or are silent may still accept one. It is recounted every 30 seconds.", []string{"class", "state"}, nil)
 	leakedCerts     = prometheus.NewDesc("chancery_leaked_certificate_verifiers", "Number of machines of required consumers that lack the revocation of a compromised certificate after two minutes, or are silent about it, summed over all CAs.", nil, nil)
-	probeNotices    = prometheus.NewDesc("chancery_consumer_probe_notice", "1 for each required consumer with the notice probe_failing, withdrawn_key_accepted or consumer_untested.", []string{"consumer", "code"}, nil)
+	probeNotices    = prometheus.NewDesc("chancery_consumer_probe_notice", "1 for each required consumer with the notice probe_failing, withdrawn_key_accepted, consumer_untested or consumer_test_outdated.", []string{"consumer", "code"}, nil)
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
 	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves is missing a revocation, or still lists a reinstated certificate.", "issuer", "kid")
 	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if verifiers still need this CRL. They need it as long as the CA key issues certificates, or any of its certificates is valid.", "issuer", "kid")

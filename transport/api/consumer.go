@@ -255,13 +255,13 @@ func consumerKey(v *state.View, con *lifecycle.Consumer, key lifecycle.KeyID, di
 	for _, r := range rows {
 		w.LastSeenAt = max(w.LastSeenAt, wire.Time(r.At))
 		counts = counts || r.Standing(now)
-		if r.Standing(now) && r.Reported().Probe.Failed() {
+		if r.Standing(now) && r.Reported().ProbeContradictsFiles() {
 			w.FailedProbes++
 		}
 		if instances {
 			w.Instances = append(w.Instances, wire.ConsumerInstance{Instance: r.Instance, Digest: r.Digest, KIDs: verifierKIDs(v, r.KIDs), Proven: verifierKIDs(v, r.Proven), Weak: r.Weak,
 				FirstAt: wire.Time(r.FirstAt), At: wire.Time(r.At), ExpiresAt: wire.Time(r.ExpiresAt), LapsedAt: wire.Time(r.LapsedAt),
-				RetiredAt: wire.Time(r.RetiredAt), Files: r.Reported().Files, Probe: health.ProbeText(r.Reported().Probe)})
+				RetiredAt: wire.Time(r.RetiredAt), Files: r.Reported().Files, Probe: health.ReportText(r.Reported()), Endpoints: probedEndpoints(r.Reported())})
 		}
 	}
 	w.Lapsed = len(rows) > 0 && !counts

@@ -199,7 +199,9 @@ func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial
 		return slices.Index(lifecycle.VerifierStates, a.State) - slices.Index(lifecycle.VerifierStates, b.State)
 	})
 	readsConsumers, visible := c.readsConsumers(), map[*lifecycle.Consumer]bool{}
-	for _, m := range machines[:min(len(machines), limit)] {
+	machines = machines[:min(len(machines), limit)]
+	c.snap.AddEndpoints(r.Revoked, machines, c.now())
+	for _, m := range machines {
 		if _, known := visible[m.Consumer]; !known {
 			visible[m.Consumer] = c.seesConsumer(m.Consumer)
 		}
@@ -208,7 +210,7 @@ func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial
 			item.Consumer, item.At, item.Key = m.Consumer.Name, wire.Time(m.At), string(m.Key)
 			item.TestedAt = wire.Time(m.TestedAt)
 			if readsConsumers || m.Consumer.Name == c.caller.Principal {
-				item.Instance, item.Detail = m.Instance, m.Detail
+				item.Instance, item.Detail, item.Endpoints = m.Instance, m.Detail, verifierEndpoints(m)
 			}
 		}
 		w.Verifiers = append(w.Verifiers, item)

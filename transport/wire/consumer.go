@@ -147,7 +147,8 @@ type ConsumerKey struct {
 	// UnprovenAlgorithm is the algorithm of the key's next version, while that waits for this consumer.
 	UnprovenAlgorithm lifecycle.Algorithm `json:"unproven_algorithm,omitempty"`
 
-	// FailedProbes is the number of instances whose probe accepted a sample or is inconclusive.
+	// FailedProbes is the number of instances whose probe accepted a sample or a forgery. It also counts
+	// the inconclusive probes of older agents.
 	FailedProbes int `json:"failed_probes,omitempty"`
 
 	// Trust is the least safe state of its machines, including those that have not reported. Older nodes omit it.
@@ -174,6 +175,8 @@ type ConsumerInstance struct {
 	// Trust is its least safe state for all revocations. Older nodes omit it.
 	Trust       TrustState `json:"trust,omitempty"`
 	TrustDetail string     `json:"trust_detail,omitempty"` // the cause, in one sentence
+
+	Endpoints []ProbedEndpoint `json:"endpoints,omitempty"` // older agents report none
 }
 
 // ConsumerList is a page of consumers. It also lists unregistered clients that fetch keys.

@@ -84,6 +84,25 @@ type Verifier struct {
 	Key      string                  `json:"key"` // that it is registered for: the revoked key, or a CA under the same root
 	Detail   string                  `json:"detail,omitempty"`
 	TestedAt Time                    `json:"tested_at,omitzero"` // when its service rejected the sample
+
+	// Endpoints has each address or command that it probes. State is the least safe of theirs. Older agents
+	// report none.
+	Endpoints []VerifierEndpoint `json:"endpoints,omitempty"`
+}
+
+// VerifierEndpoint is the state of one probed address or command with respect to a revocation.
+type VerifierEndpoint struct {
+	Target   string                  `json:"target"`
+	State    lifecycle.VerifierState `json:"state"`
+	Detail   string                  `json:"detail,omitempty"`
+	TestedAt Time                    `json:"tested_at,omitzero"`
+}
+
+// ProbedEndpoint is the last result of one address or command that a machine probes.
+type ProbedEndpoint struct {
+	Target  string `json:"target"`
+	Result  string `json:"result"`
+	Removed bool   `json:"removed,omitempty"` // it is no longer probed, but accepted something that is revoked
 }
 
 // VerifierCounts is the number of machines in each state.

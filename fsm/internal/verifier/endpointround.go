@@ -262,7 +262,10 @@ func Summarize(endpoints []lifecycle.ProbedEndpoint) *lifecycle.ProbeResult {
 	sum := new(lifecycle.ProbeResult)
 	for _, e := range endpoints {
 		if sum.Inconclusive == "" && e.Result.Inconclusive != "" {
-			cause := about(endpoints, e.Target, e.Result.Inconclusive)
+			cause := e.Result.Inconclusive
+			if len(endpoints) > 1 {
+				cause = e.Target + ": " + cause
+			}
 			sum.Inconclusive = strings.ToValidUTF8(cause[:min(len(cause), lifecycle.MaxNameTextBytes)], "")
 		}
 		sum.Accepted = append(sum.Accepted, e.Result.Accepted...)
@@ -274,12 +277,4 @@ func Summarize(endpoints []lifecycle.ProbedEndpoint) *lifecycle.ProbeResult {
 	sum.RefusedKeys = limit(slices.Compact(slices.Sorted(slices.Values(sum.RefusedKeys))))
 	sum.Withdrawn = limit(slices.Compact(slices.Sorted(slices.Values(sum.Withdrawn))))
 	return sum
-}
-
-// about puts an endpoint's target before a text, unless the machine has no other.
-func about(endpoints []lifecycle.ProbedEndpoint, target, text string) string {
-	if len(endpoints) == 1 {
-		return text
-	}
-	return target + ": " + text
 }

@@ -29,7 +29,7 @@ func (r *Revocation) stateOfEndpoints(row *lifecycle.Confirmation, now lifecycle
 		result := r.stateOfEndpoint(row, &endpoints[n], files, now)
 		isAboutFiles := result == files && files.State == lifecycle.VerifierTrusts
 		if result.Detail != "" && !isAboutFiles {
-			result.Detail = about(endpoints, endpoints[n].Target, result.Detail)
+			result.Detail = endpoints[n].Target + ": " + result.Detail
 		}
 		if n == 0 {
 			least = result
@@ -50,11 +50,11 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 	proof, isProven := r.proofOf(probe.Rejected, now)
 	switch {
 	case accepted && e.IsRemoved():
-		return trusts("the running service accepted a sample, and is no longer probed: probe it again, or retire the machine")
+		return trusts(r.acceptanceText() + ", and is no longer probed: probe it again, or retire the machine")
 	case accepted && probe.Inconclusive != "":
-		return trusts("the running service accepted a sample, and its last probe is inconclusive: " + probe.Inconclusive)
+		return trusts(r.acceptanceText() + ", and its last probe is inconclusive: " + probe.Inconclusive)
 	case accepted:
-		return trusts("the running service accepted a sample")
+		return trusts(r.acceptanceText())
 	case files.State == lifecycle.VerifierTrusts && (hasFiles || !isProven):
 		return files // without files, it is about a control, which is older than a rejection
 	case e.AcceptsForgery:
@@ -62,17 +62,35 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 	case isProven && proof.State == lifecycle.VerifierTested:
 		return r.ifTestable(proof, row.Consumer)
 	case len(probe.Accepted) > 0:
-		return silent("the running service accepted a sample of another revocation")
+		return silent("the running service accepted another revoked key or certificate")
 	case isProven:
 		return proof
 	case probe.Inconclusive != "" && !hasFiles:
 		return silent("its probe is inconclusive: " + probe.Inconclusive)
 	case probe.Inconclusive != "" && files.State == lifecycle.VerifierLoaded:
 		return loaded("its probe is inconclusive: " + probe.Inconclusive)
-	case !e.HasControl && files.State == lifecycle.VerifierLoaded && r.Untestable == "":
-		return loaded("its probe has not finished, or has no valid key or certificate to compare with")
+	case r.Untestable != "":
+		return files
+	case files.State == lifecycle.VerifierLoaded:
+		return loaded(whyUnproven(e))
+	case !hasFiles:
+		return silent("it reports no files, and " + whyUnproven(e))
 	}
 	return files
+}
+
+func (r *Revocation) acceptanceText() string {
+	if r.revokesKey() {
+		return "the running service accepted the revoked key"
+	}
+	return "the running service accepted a revoked certificate"
+}
+
+func whyUnproven(e *lifecycle.ProbedEndpoint) string {
+	if !e.HasControl {
+		return "its probe has not finished, or has no valid key or certificate to compare with"
+	}
+	return "its probe has not tested this revocation yet, so the service may still accept it"
 }
 
 // ifTestable returns tested, unless the rejection of a client does not show that the service is safe.

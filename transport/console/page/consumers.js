@@ -27,7 +27,8 @@ async function consumerPage(name) {
   const details = 'chancery consumer show ' + quoted(name);
   const machines = c.keys.flatMap(k => (k.instances || []).map(m => ({ ...m, key: k.key, ...trustOf(m) }))).sort(bySeverity);
   const keyRow = k => [a('map/' + address(k.key), b(k.key)), trustCell(k), `${k.confirmed} of ${k.expect} expected`, at(k.last_seen_at)];
-  const machineRow = m => [b(m.instance), m.key, trustCell(m), m.probe || soft('not probed'), at(m.at)];
+  const probeCell = m => m.endpoints ? m.endpoints.map(e => h('div', {}, b(e.target), small(e.result))) : m.probe || soft('not probed');
+  const machineRow = m => [b(m.instance), m.key, trustCell(m), probeCell(m), at(m.at)];
   return [above('consumers', 'Consumers'), title(name), lead(stateLine(trustOf(c))), notices(c),
     facts([['Owner', ownerName(c.owner)], c.contact && ['Contact', c.contact], ['Class', [c.class, c.ephemeral && ', ephemeral']],
       ['Reports expire after', lengthOf(c.lifetime)], ['Registered', [at(c.created.at), ' by ', c.created.by]], c.retired_at && ['Retired', [at(c.retired_at), ' by ', c.retired_by]]]),

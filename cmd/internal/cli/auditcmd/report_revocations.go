@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -84,7 +85,7 @@ func reportRevocations(s *cmdutil.Session) error {
 	}
 	v := revocationTable(l.Items)
 	if s.Bool("verifiers") {
-		v = verifierTable(l.Items)
+		v = verifierTable(l.Items, s.IsText())
 	}
 	v.Value = l
 	isTable := s.IsText() || s.Format == output.FormatTable || s.Format == output.FormatWide
@@ -129,23 +130,50 @@ func revocationTable(items []wire.KeyRevocation) output.View {
 	return v
 }
 
-func verifierTable(items []wire.KeyRevocation) output.View {
-	v := output.View{Columns: 7, Header: []string{"KEY", "VERSIONS", "CONSUMER", "INSTANCE", "STATE", "LAST SEEN", "DETAIL", "TESTED"}}
+// verifierTable has a row for each machine. On a terminal, each of several endpoints has one too.
+func verifierTable(items []wire.KeyRevocation, terminal bool) output.View {
+	v := output.View{Columns: 7, Header: []string{"KEY", "VERSIONS", "CONSUMER", "INSTANCE", "STATE", "LAST SEEN", "DETAIL", "TESTED", "ENDPOINTS"}}
 	for _, r := range items {
 		if len(r.Verifiers) == 0 && !r.NothingToDrop {
-			v.AddRow(r.Key, r.Key, versionsText(&r), "-", "-", "unknown", "-", "no verifier is registered", "-")
+			v.AddRow(r.Key, r.Key, versionsText(&r), "-", "-", "unknown", "-", "no verifier is registered", "-", "-")
 		}
 		for _, m := range r.Verifiers {
 			if m.Detail == "" && m.TestedAt != 0 {
-				m.Detail = "it rejected a sample at " + output.Time(m.TestedAt)
+				m.Detail = testText(m)
 			}
-			v.AddRow(r.Key, r.Key, versionsText(&r), m.Consumer, output.OrDash(m.Instance), string(m.State), output.Time(m.At), m.Detail, output.Time(m.TestedAt))
+			v.AddRow(r.Key, r.Key, versionsText(&r), m.Consumer, output.OrDash(m.Instance), string(m.State), output.Time(m.At), m.Detail, output.Time(m.TestedAt),
+				endpointsText(m.Endpoints))
+			if terminal && len(m.Endpoints) > 1 {
+				for _, e := range m.Endpoints {
+					detail := e.Target + ": " + cmp.Or(e.Detail, "passed its test at "+output.Time(e.TestedAt))
+					v.Rows = append(v.Rows, []string{"", "", "", "", string(e.State), "", detail, output.Time(e.TestedAt), ""})
+				}
+			}
 		}
 		for _, u := range r.Unregistered {
-			v.AddRow(r.Key, r.Key, versionsText(&r), "-", u.Address, "unknown", output.Time(u.LastAt), strings.TrimSpace("unregistered client "+u.Agent), "-")
+			v.AddRow(r.Key, r.Key, versionsText(&r), "-", u.Address, "unknown", output.Time(u.LastAt), strings.TrimSpace("unregistered client "+u.Agent), "-", "-")
 		}
 	}
 	return v
+}
+
+// testText describes a machine that is tested.
+func testText(m wire.Verifier) string {
+	switch len(m.Endpoints) {
+	case 0:
+		return "it rejected a sample at " + output.Time(m.TestedAt)
+	case 1:
+		return m.Endpoints[0].Target + " passed its test at " + output.Time(m.TestedAt)
+	}
+	return fmt.Sprintf("all %d endpoints passed their test, the first at %s", len(m.Endpoints), output.Time(m.TestedAt))
+}
+
+func endpointsText(endpoints []wire.VerifierEndpoint) string {
+	var parts []string
+	for _, e := range endpoints {
+		parts = append(parts, fmt.Sprintf("%s (%s)", e.Target, e.State))
+	}
+	return output.OrDash(strings.Join(parts, ", "))
 }
 
 func versionsText(r *wire.KeyRevocation) string {

@@ -375,7 +375,7 @@ func consumerView(x *wire.ConsumerView, terminal bool) output.View {
 	for _, k := range x.Keys {
 		v.AddField("key "+k.Key, fmt.Sprintf("%s: %d of %d instances have %s", consumerState(x, &k, terminal), k.Confirmed, k.Expect, digestText(k.Digest, terminal)))
 		if k.FailedProbes > 0 {
-			v.AddField("  failed probes", fmt.Sprintf("%d accepted a sample or are inconclusive", k.FailedProbes))
+			v.AddField("  failed probes", fmt.Sprintf(failedProbesText(terminal), k.FailedProbes))
 		}
 		v.AddField("  unproven algorithm", string(k.UnprovenAlgorithm))
 		for _, i := range k.Instances {
@@ -390,7 +390,7 @@ func consumerView(x *wire.ConsumerView, terminal bool) output.View {
 				state += ", known from its fetches only"
 			}
 			v.AddField("instance "+i.Instance, fmt.Sprintf("%s, %d kids, %d proven, %s", digestText(i.Digest, terminal), len(i.KIDs), len(i.Proven), state))
-			v.AddField("  probe", i.Probe)
+			addProbeResults(&v, i, terminal)
 			if i.Trust != "" {
 				detail := i.TrustDetail
 				if terminal && i.Trust == x.Trust && strings.Contains(x.TrustDetail, detail) {

@@ -1,0 +1,22 @@
+package api
+
+import (
+	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func probedEndpoints(r lifecycle.VerifierReport) (out []wire.ProbedEndpoint) {
+	for _, e := range r.Endpoints {
+		out = append(out, wire.ProbedEndpoint{Target: e.Target, Result: health.EndpointText(e), Removed: e.IsRemoved()})
+	}
+	return out
+}
+
+func verifierEndpoints(m state.Verifier) (out []wire.VerifierEndpoint) {
+	for _, e := range m.Endpoints {
+		out = append(out, wire.VerifierEndpoint{Target: e.Target, State: e.State, Detail: e.Detail, TestedAt: wire.Time(e.TestedAt)})
+	}
+	return out
+}
