@@ -49,6 +49,8 @@ type Config struct {
 	// Simulate replaces the connections to URL in model tests. It returns whether the service accepts a
 	// sample or control, and if not, whether it gives a revocation as the reason.
 	Simulate func(wire.Sample) (accepts, saysRevoked bool)
+	// Dial replaces the network in model tests. With Simulate, it only decides whether the service is reachable.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // A Prober tests one verifier. Only one round may be in progress, but Fetch can be called at any time.
@@ -190,7 +192,14 @@ func (r *round) chooseProtocol(ctx context.Context) (protocol, error) {
 
 // simulation is the protocol for Config.Simulate.
 func (p *Prober) simulation(_ context.Context, it *item) (offer, error) {
-	return func(context.Context) (verdict, error) {
+	return func(ctx context.Context) (verdict, error) {
+		if p.config.Dial != nil {
+			_, done, err := p.dial(ctx)
+			if err != nil {
+				return verdict{}, err
+			}
+			defer done()
+		}
 		switch accepts, saysRevoked := p.config.Simulate(it.Sample); {
 		case accepts:
 			return verdict{accepted, "accepted"}, nil
@@ -204,7 +213,11 @@ func (p *Prober) simulation(_ context.Context, it *item) (offer, error) {
 // dial opens a connection that fails when ctx is done or the attempt times out. Call done to close it.
 func (p *Prober) dial(ctx context.Context) (conn net.Conn, done func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
-	if conn, err = new(net.Dialer).DialContext(ctx, "tcp", p.address); err != nil {
+	dial := p.config.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	if conn, err = dial(ctx, "tcp", p.address); err != nil {
 		cancel()
 		return nil, nil, err
 	}
