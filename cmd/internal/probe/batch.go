@@ -39,17 +39,23 @@ func (r *round) batches() (batches []batch) {
 	}
 	var untested, tested []*item
 	for _, sample := range r.samples {
-		if r.rejectedKIDs[sample.KID] {
+		switch {
+		case r.acceptedTokens[sample.KID]:
+		case r.rejectedKIDs[sample.KID]:
 			tested = append(tested, sample)
-		} else {
+		default:
 			untested = append(untested, sample)
 		}
 	}
 	for samples := range slices.Chunk(untested, maxBatchKIDs) {
-		requests := min(maxBatchRequests/len(samples), maxUnknownKIDs)
+		budget := maxBatchRequests
+		if len(batches) == 0 {
+			budget -= min(r.rejectedTokens, maxBatchKIDs)
+		}
+		requests := min(budget/len(samples), maxUnknownKIDs)
 		batches = append(batches, batch{samples, times(requests - 1)}) // one is a forgery
 	}
-	if len(tested) > 0 {
+	if len(tested) > 0 || len(batches) == 0 {
 		batches = append(batches, batch{tested, times(1)})
 	}
 	return batches

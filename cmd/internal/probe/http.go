@@ -17,30 +17,50 @@ const (
 	maxResponseBytes = 2 * maxBodyBytes
 )
 
-var errClosed = errors.New("the service closes the connection without a response")
+var (
+	errClosed  = errors.New("the service closes the connection without a response")
+	errNotHTTP = errors.New("the response is incomplete, or not HTTP")
+)
 
 // sendToken is the responder for a service that takes a bearer token.
-func (p *Prober) sendToken(ctx context.Context, it *item, signature []byte) (response, error) {
+func (p *Prober) sendToken(ctx context.Context, it *item, signature []byte) (r response, err error) {
+	err = p.sendBearer(ctx, it, signature, func(resp *http.Response) (err error) {
+		r, err = p.readResponse(resp, it, signature)
+		return err
+	})
+	return r, err
+}
+
+// sendBearer sends an item's JWT with a signature, and calls read while the connection is open.
+func (p *Prober) sendBearer(ctx context.Context, it *item, signature []byte, read func(*http.Response) error) error {
 	token, err := it.token(signature)
 	if err != nil {
-		return response{}, err
+		return err
 	}
 	conn, done, err := p.dial(ctx)
 	if err != nil {
-		return response{}, err
+		return err
 	}
 	defer done()
 	if p.url.Scheme == "https" {
 		client := tls.Client(conn, p.tlsConfig(conn, nil))
 		if err := client.Handshake(); err != nil {
-			return response{}, explainTLS(err)
+			return explainTLS(err)
 		}
 		conn = client
+	} else if it.Test && !p.isLocal(conn.RemoteAddr()) {
+		return errCleartext
 	}
 	resp, err := p.get(conn, http.Header{"Authorization": {"Bearer " + token}})
-	if err != nil {
-		return response{}, err
+	if errors.Is(err, errNotHTTP) && it.Test { // the cause can quote a request that the service has echoed
+		return errNotHTTP
+	} else if err != nil {
+		return err
 	}
+	return read(resp)
+}
+
+func (p *Prober) readResponse(resp *http.Response, it *item, signature []byte) (response, error) {
 	if resp.StatusCode/100 == 2 && string(signature) == string(it.Signature) {
 		p.warnLogin.Do(func() {
 			p.config.Log.Warn("the service accepts an expired JWT for another audience: make it check exp and aud", "status", resp.StatusCode)
@@ -69,12 +89,12 @@ func (p *Prober) get(conn net.Conn, header http.Header) (*http.Response, error) 
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
 		return nil, errClosed
 	}
-	var resp *http.Response
-	if err == nil {
-		resp, err = http.ReadResponse(in, req)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("read the response: %w", err)
+	}
+	resp, err := http.ReadResponse(in, req)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNotHTTP, err)
 	}
 	switch code := resp.StatusCode; {
 	case code/100 == 3:

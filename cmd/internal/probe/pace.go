@@ -38,6 +38,11 @@ func (p *pacer) record() { p.sent = append(p.sent, time.Now()) }
 // refund removes the last n requests, which have caused no download.
 func (p *pacer) refund(n int) { p.sent = p.sent[:max(len(p.sent)-n, 0)] }
 
+func isDialError(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial"
+}
+
 // pace waits until the round may send one request with a kid that the service may not know, and records it.
 func (r *round) pace(ctx context.Context) error {
 	if delay := r.pacer.delay(); delay > 0 {
@@ -81,8 +86,8 @@ func (r *round) paced(start protocol) protocol {
 					v, err = offers[it](ctx)
 				}
 			}
-			switch op, _ := errors.AsType[*net.OpError](err); {
-			case op != nil && op.Op == "dial":
+			switch {
+			case isDialError(err):
 				r.pacer.refund(1)
 			case errors.Is(err, errUnstable): // it has sent a second forgery
 				r.pacer.record()

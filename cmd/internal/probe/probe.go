@@ -8,6 +8,7 @@
 // Threat model: the service and the node that supplies the samples may both be faulty. A Prober connects
 // only to its configured address, without redirects or proxies, and bounds what it reads. It verifies
 // every sample, and builds JWTs and messages itself, so that a node cannot make it send a credential.
+// The only JWTs that it takes from a node are those of the consumer's test identity.
 // It cannot detect a service that lies, or a stale worker that none of its connections reaches.
 package probe
 
@@ -47,7 +48,8 @@ type Config struct {
 	Key func() (crypto.Signer, error)
 
 	// Simulate replaces the connections to URL in model tests. It returns whether the service accepts a
-	// sample or control, and if not, whether it gives a revocation as the reason.
+	// sample or control, and if not, whether it gives a revocation as the reason. For a JWT key, Test
+	// marks an unexpired token of the test identity.
 	Simulate func(wire.Sample) (accepts, saysRevoked bool)
 	// Dial replaces the network in model tests. With Simulate, it only decides whether the service is reachable.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -67,6 +69,8 @@ type Prober struct {
 	pacer        pacer
 	rejectedKIDs map[string]bool // of the JWTs that an earlier round has shown to be rejected
 
+	tokens *TokenStore
+
 	warnLogin sync.Once
 }
 
@@ -83,6 +87,7 @@ func New(ctx context.Context, c Config) (*Prober, error) {
 			return nil, fmt.Errorf("--probe: %w", err)
 		}
 	}
+	NewTokenStore(p)
 	if c.KeyDir == "" {
 		return p, nil
 	}

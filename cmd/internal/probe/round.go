@@ -29,20 +29,28 @@ func (p *Prober) Probe(ctx context.Context, s *wire.Samples, hooks Hooks) wire.E
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r := &round{Prober: p, hooks: hooks, purpose: s.Purpose, identity: s.TestIdentity, extended: s.Extended, verdicts: map[*item]verdict{}}
+	r := &round{Prober: p, hooks: hooks, purpose: s.Purpose, identity: s.TestIdentity, extended: s.Extended, verdicts: map[*item]verdict{}, acceptedTokens: map[string]bool{}}
 	if err := r.prepare(ctx, s); err != nil {
 		return wire.EndpointReport{Target: p.Target(), Result: wire.ProbeReport{Inconclusive: printable(err.Error())}}
 	}
-	err := r.run(ctx)
+	var err error
+	if s.Purpose.SignsTokens() {
+		err = r.runWithTokens(ctx, s)
+	} else {
+		err = r.run(ctx)
+	}
 	if err != nil {
 		r.report = wire.ProbeReport{Accepted: r.report.Accepted, Inconclusive: printable(err.Error())}
-		r.details = wire.ProbeDetails{}
+		r.details = wire.ProbeDetails{WithdrawnAccepted: r.details.WithdrawnAccepted}
 	}
 	if s.Extended && !r.stopped {
 		r.offerWithdrawn(ctx, s.Withdrawn)
 	}
 	if len(r.report.Accepted) > 0 || r.acceptsForgery { // the service has changed
 		clear(p.rejectedKIDs)
+	}
+	if r.acceptsForgery {
+		p.tokens.record(p.Target(), func(h *tokenHistory) { clear(h.Accepted) })
 	}
 	return r.result()
 }
@@ -54,13 +62,16 @@ type round struct {
 	identity string // "" without a test identity
 	extended bool
 
-	start             protocol
+	start, unpaced    protocol
 	logsIn            bool // it presents certificates with their private keys
 	samples, controls []*item
 
 	verdicts         map[*item]verdict
-	checkedControls  bool // see checkControls
-	stopped          bool // after an error, which more JWTs could make worse
+	checkedControls  bool            // see checkControls
+	stopped          bool            // after an error, which more JWTs could make worse, or if they would show nothing
+	acceptedTokens   map[string]bool // the revoked and withdrawn kids whose test token the service has accepted
+	rejectedTokens   int             // these requests count toward the first batch
+	tokenRefusal     error           // why a test token was not accepted; may be nil
 	report           wire.ProbeReport
 	details          wire.ProbeDetails
 	acceptedControls []wire.SampleID
@@ -97,7 +108,8 @@ func (r *round) prepare(ctx context.Context, s *wire.Samples) (err error) {
 		return err
 	}
 	if r.isPaced() {
-		r.start = r.paced(r.start)
+		r.unpaced = r.start
+		r.start = r.paced(r.unpaced)
 	}
 	if s.Purpose == lifecycle.ForSSH {
 		r.chooseLogins()
@@ -176,13 +188,17 @@ func (r *round) runBatch(ctx context.Context, b batch) error {
 // offer is repeat with the round's protocol. It notes the errors that matter beyond one item.
 func (r *round) offer(ctx context.Context, it *item, n int, expected func(verdict) bool) (verdict, error) {
 	v, err := repeat(ctx, r.start, it, n, expected)
-	if _, ok := errors.AsType[forgeryError](err); ok {
-		r.acceptsForgery = true
-	}
+	r.noteForgery(err)
 	if err != nil && r.isPaced() {
 		r.stopped = true
 	}
 	return v, err
+}
+
+func (r *round) noteForgery(err error) {
+	if _, ok := errors.AsType[forgeryError](err); ok {
+		r.acceptsForgery = true
+	}
 }
 
 // offerSamples offers each sample up to n times, unless an earlier offer was not a rejection.
@@ -310,6 +326,7 @@ func (r *round) refusesAllControlsOf(kid string) bool {
 // offerWithdrawn runs last and only logs its errors, so that it cannot change the result for a revocation.
 func (r *round) offerWithdrawn(ctx context.Context, samples []wire.Sample) {
 	items, err := verifyAll(r.purpose, samples)
+	items = slices.DeleteFunc(items, func(it *item) bool { return r.acceptedTokens[it.KID] })
 	n := repeats
 	if r.isPaced() {
 		n = 1
@@ -407,6 +424,8 @@ func (r *round) noControl() error {
 		return errors.New("the cluster has no valid certificate for this machine's probe key: check the test identity with chancery consumer show, and use the context file of the last enrolment")
 	case len(r.controls) == 0:
 		return errors.New("there is no control: add the key of a valid client certificate to --probe-keys")
+	case r.tokenRefusal != nil:
+		return r.tokenRefusal
 	case r.controls[0].Test:
 		return fmt.Errorf("the service refuses the test identity %.64s (%s): admit that name, and check the service's CAs and revocation lists", r.identity, r.verdicts[r.controls[0]].response)
 	case !r.purpose.HasSamples():
@@ -414,5 +433,5 @@ func (r *round) noControl() error {
 	case r.url == nil:
 		return errors.New("the command rejects every trusted key: it must exit with 0 for a valid signature, even of an expired JWT")
 	}
-	return errors.New("the service responds to every trusted key as to a forgery: it lacks the keys, or its errors do not distinguish an expired token from a bad signature")
+	return errors.New("the service responds to every trusted key as to a forgery: it lacks the keys, or its errors do not distinguish an expired token from a bad signature, which needs consumer register --probe-as")
 }

@@ -21,6 +21,15 @@ type responder func(ctx context.Context, it *item, signature []byte) (response, 
 
 var errUnstable = errors.New("equivalent signatures got different responses: the errors contain a time or an ID, or the workers have different keys")
 
+const errForgedSignature = forgeryError("a forged signature was accepted: probe a URL or command that requires a valid one")
+
+// corrupt flips one of eight bits. Their byte is inside the numbers of every algorithm, so the signature still parses.
+func corrupt(signature []byte, bit int) []byte {
+	signature = bytes.Clone(signature)
+	signature[len(signature)*3/4] ^= 1 << bit
+	return signature
+}
+
 // compareSignatures returns a protocol in which a key is trusted if the verifier responds to its
 // signature differently than to a forgery.
 func compareSignatures(respond responder) protocol {
@@ -28,15 +37,12 @@ func compareSignatures(respond responder) protocol {
 		var forged response
 		forgeries := 0
 		forge := func() error {
-			// The byte is inside the numbers of every algorithm, so the signature still parses.
-			signature := bytes.Clone(it.Signature)
-			signature[len(signature)*3/4] ^= 1 << forgeries
-			r, err := respond(ctx, it, signature)
+			r, err := respond(ctx, it, corrupt(it.Signature, forgeries))
 			switch {
 			case err != nil:
 				return err
 			case r.success:
-				return forgeryError("a forged signature was accepted: probe a URL or command that requires a valid one")
+				return errForgedSignature
 			case forgeries > 0 && r != forged:
 				return errUnstable
 			}

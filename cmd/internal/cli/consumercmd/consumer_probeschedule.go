@@ -37,6 +37,7 @@ type sampleProber interface {
 type probeSchedule struct {
 	endpoints []*endpoint
 	fetcher   sampleProber // its samples suit all endpoints
+	tokens    *probe.TokenStore
 	// readsOneKey means that the service gets a new key only at its activation, so a rotation must not
 	// wait until it accepts that key.
 	readsOneKey bool
@@ -68,12 +69,17 @@ type probeSchedule struct {
 
 func newProbeSchedule(probers ...sampleProber) *probeSchedule {
 	p := &probeSchedule{fetcher: probers[0], changed: make(chan struct{}, 1)}
+	var takeTokens []*probe.Prober
 	for _, prober := range probers {
+		if concrete, ok := prober.(*probe.Prober); ok {
+			takeTokens = append(takeTokens, concrete)
+		}
 		p.endpoints = append(p.endpoints, &endpoint{prober: prober})
 		if !prober.CanLogIn() {
 			p.fetcher = prober
 		}
 	}
+	p.tokens = probe.NewTokenStore(takeTokens...)
 	return p
 }
 
@@ -129,7 +135,7 @@ func (r *reporter) refreshSamples(ctx context.Context, files contents) error {
 		return nil
 	}
 	p.fetchAt = time.Time{}
-	samples, err := r.fetchSamples(ctx)
+	samples, err := r.fetchSamplesAndTokens(ctx)
 	if err != nil {
 		return err
 	}
@@ -179,6 +185,7 @@ func (r *reporter) fetchSamples(ctx context.Context) (*wire.Samples, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fetch the samples for the probe: %w", err)
 	}
+	samples.Digest += r.probes.tokens.Digest(samples)
 	if samples.Purpose.SignsTokens() && len(samples.Controls) == 0 { // the JWKS may be empty, and an older node does not report that
 		samples.Paused = "the key has no published version to compare with"
 	}
@@ -242,8 +249,11 @@ func (p *probeSchedule) cancelRounds(matches func(*endpoint) bool) {
 	}
 }
 
-// stop cancels all rounds.
-func (p *probeSchedule) stop() { p.cancelRounds(func(*endpoint) bool { return true }) }
+// stop cancels all rounds, and waits for the offers of renewed tokens.
+func (p *probeSchedule) stop() {
+	p.cancelRounds(func(*endpoint) bool { return true })
+	p.tokens.Wait()
+}
 
 func (p *probeSchedule) isDue(renewAt time.Time) bool {
 	p.mu.Lock()
@@ -356,10 +366,10 @@ func (p *probeSchedule) complete(req *wire.ConfirmTrustSet) {
 	if !p.hasKeyControls || p.readsOneKey {
 		return
 	}
-	if len(report.Controls) > 0 {
-		req.Verified = nil // the accepted controls are the proofs
-	}
-	maps.DeleteFunc(req.Verified, func(kid string, _ []int) bool { return p.mayLack(kid) })
+	maps.DeleteFunc(req.Verified, func(kid string, _ []int) bool {
+		controlsAreProofs := len(report.Controls) > 0 && !p.cannotTest(&report, kid)
+		return controlsAreProofs || p.mayLack(kid)
+	})
 	if len(req.Verified) == 0 {
 		req.Verified = nil
 		if len(req.VerifiedAlgorithm) == 0 {
@@ -382,8 +392,17 @@ func (p *probeSchedule) mayLack(kid string) bool {
 		if e.Pending {
 			return p.samples.Paused == ""
 		}
-		return len(e.Result.Controls) > 0 && !slices.Contains(e.Result.Controls, kid)
+		return len(e.Result.Controls) > 0 && !slices.Contains(e.Result.Controls, kid) && !p.cannotTest(&e.Result, kid)
 	})
+}
+
+// cannotTest reports whether a round had a control of kid, but no verdict. Only a test token decides a service
+// whose errors all look alike, and a version has none before its activation.
+func (p *probeSchedule) cannotTest(result *wire.ProbeReport, kid string) bool {
+	if result.Details == nil || slices.Contains(result.Controls, kid) || slices.Contains(result.Details.RefusedKeys, kid) {
+		return false
+	}
+	return p.samples != nil && p.samples.TestIdentity != "" && slices.ContainsFunc(p.samples.Controls, func(c wire.Sample) bool { return c.KID == kid })
 }
 
 func (p *probeSchedule) completeDetails(report *wire.ProbeReport, ended time.Time) {

@@ -248,14 +248,18 @@ func TestWhichEndpointsDelayARotation(t *testing.T) {
 		paused string
 		proven []string
 	}{
-		"inconclusive":  {down, "", []string{"new", "old"}},
-		"has the key":   {wire.EndpointReport{Result: wire.ProbeReport{Controls: []string{"new", "old"}}}, "", []string{"new", "old"}},
-		"lacks the key": {wire.EndpointReport{Result: wire.ProbeReport{Controls: []string{"old"}}}, "", []string{"old"}},
-		"running":       {wire.EndpointReport{Pending: true}, "", nil},
-		"paused":        {wire.EndpointReport{Pending: true}, "no active version", []string{"new", "old"}},
+		"inconclusive":    {down, "", []string{"new", "old"}},
+		"has the key":     {wire.EndpointReport{Result: wire.ProbeReport{Controls: []string{"new", "old"}}}, "", []string{"new", "old"}},
+		"lacks the key":   {wire.EndpointReport{Result: wire.ProbeReport{Controls: []string{"old"}}}, "", []string{"old"}},
+		"no verdict":      {wire.EndpointReport{Result: wire.ProbeReport{Controls: []string{"old"}, Details: &wire.ProbeDetails{}}}, "", []string{"new", "old"}},
+		"refuses the key": {wire.EndpointReport{Result: wire.ProbeReport{Controls: []string{"old"}, Details: &wire.ProbeDetails{RefusedKeys: []string{"new"}}}}, "", []string{"old"}},
+		"no control":      {wire.EndpointReport{Result: wire.ProbeReport{Controls: []string{"new"}, Details: &wire.ProbeDetails{}}}, "", []string{"new"}},
+		"running":         {wire.EndpointReport{Pending: true}, "", nil},
+		"paused":          {wire.EndpointReport{Pending: true}, "no active version", []string{"new", "old"}},
 	} {
 		reports := []wire.EndpointReport{down, c.other}
-		p := &probeSchedule{hasKeyControls: true, reports: reports, result: probe.Combine(reports), samples: &wire.Samples{Paused: c.paused}}
+		samples := &wire.Samples{Paused: c.paused, TestIdentity: "chancery-probe", Controls: []wire.Sample{{SampleID: wire.SampleID{KID: "new"}}}}
+		p := &probeSchedule{hasKeyControls: true, reports: reports, ended: make([]time.Time, 2), result: probe.Combine(reports), samples: samples}
 		req := &wire.ConfirmTrustSet{Challenge: "c", Verified: map[string][]int{"old": {1}, "new": {1}}}
 		p.complete(req)
 		if got := slices.Sorted(maps.Keys(req.Verified)); !slices.Equal(got, c.proven) {

@@ -336,6 +336,9 @@ func runConsumer(s *cmdutil.Session) error {
 	if err := findKey(s.Ctx, f, s.String("out")); err != nil {
 		return err
 	}
+	if probes != nil {
+		persistTokens(probes.tokens, f)
+	}
 	if !s.Bool("once") {
 		if err := s.FollowMembers(); err != nil {
 			return err
