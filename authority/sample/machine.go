@@ -12,8 +12,12 @@ import (
 const maxWithdrawn = 12
 
 // WithAccepted returns a set that also has the X.509 certificates that these machines have accepted.
-// Otherwise later revocations would displace them, and no probe would offer them again.
+// Otherwise later revocations would displace them, and no probe would offer them again. For an SSH CA, it
+// keeps a certificate whose login they are known to have.
 func (s *Set) WithAccepted(v *state.View, key *lifecycle.Key, machines []*lifecycle.Confirmation, subjectKeys [][]byte, now lifecycle.Instant) (*Set, error) {
+	if key.Purpose == lifecycle.ForSSH {
+		return s.withRejected(v, key, machines, now)
+	}
 	if key.Purpose != lifecycle.ForCertificate {
 		return s, nil
 	}
@@ -61,6 +65,55 @@ func (s *Set) missingAccepted(machines []*lifecycle.Confirmation, now lifecycle.
 		}
 	}
 	return serials
+}
+
+// withRejected adds an SSH certificate that one of these machines has rejected, with its control. The latest
+// revocation may concern a person without an account there, whose control would fail the whole probe.
+func (s *Set) withRejected(v *state.View, key *lifecycle.Key, machines []*lifecycle.Confirmation, now lifecycle.Instant) (*Set, error) {
+	search := newSearch(v, key, nil, now)
+	set := &Set{Samples: slices.Clone(s.Samples), Controls: slices.Clone(s.Controls)}
+	rows, err := v.CertificatesOf(rejectedSerials(machines))
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range rows {
+		ca, sample := search.sampleOf(row)
+		if sample == nil {
+			continue
+		}
+		if set.hasControlFor(sample) {
+			break
+		}
+		if control := search.control(ca, sample); control != nil {
+			set.Samples = slices.DeleteFunc(set.Samples, func(have Sample) bool { return have.Serial == sample.Serial })
+			set.add(pair{sample, control}, sample.revokedAt)
+			break
+		}
+	}
+	set.sortAndLimit(maxSamples)
+	return set, search.err
+}
+
+// rejectedSerials returns up to maxCandidates certificates that these machines have rejected.
+func rejectedSerials(machines []*lifecycle.Confirmation) (serials []lifecycle.Serial) {
+	for _, m := range machines {
+		if m.Reported().Probe == nil || m.RetiredAt != 0 {
+			continue
+		}
+		for _, rejected := range m.Report.Probe.Rejected {
+			if serial, err := lifecycle.ParseSerial(rejected.Serial); err == nil && len(serials) < maxCandidates {
+				serials = append(serials, serial)
+			}
+		}
+	}
+	return serials
+}
+
+func (s *Set) hasControlFor(sample *candidate) bool {
+	return slices.ContainsFunc(s.Controls, func(control Sample) bool {
+		cert, err := ParseCertificate(control.Certificate)
+		return err == nil && cert.Controls(sample.cert)
+	})
 }
 
 // sampleOf returns nil unless the probe can offer a certificate, and it or its CA is revoked. row may be nil.

@@ -372,6 +372,28 @@ func TestSSHSamples(t *testing.T) {
 	probe(wire.ProbeReport{Rejected: []wire.SampleID{{KID: kid, Serial: control}}}, lifecycle.VerifierTested)
 }
 
+func TestSSHSamplesKeepALoginOfTheMachine(t *testing.T) {
+	n := start(t, withConsumers)
+	n.enableIssuing()
+	n.create(wire.CreateKey{Name: "ci-ssh", Purpose: lifecycle.ForSSH, Alg: lifecycle.ES256, Owner: "o", BusinessReason: "r"})
+	n.allowSigner(lifecycle.ProfileSSHLogin, lifecycle.NameRule{Logins: []string{"ada", "stranger"}})
+	sign := func(login string) string {
+		public, _, _ := ed25519.GenerateKey(nil)
+		key, _ := ssh.NewPublicKey(public)
+		return get[wire.SSHCertificate](t, n.ask("signer", "POST", wire.Path(wire.PathSSH, "ci-ssh"), wire.SignSSH{PublicKey: string(ssh.MarshalAuthorizedKey(key)), Logins: []string{login}})).Serial
+	}
+	samples, kid := n.prober("servers", "ci-ssh"), n.kid("ci-ssh", 1)
+	leaked, valid, laptop, desktop := sign("ada"), sign("ada"), sign("stranger"), sign("stranger")
+	n.revokeSerial("ci-ssh", leaked, lifecycle.KeyCompromise)
+	report := wire.ProbeReport{Controls: []string{kid}, Rejected: []wire.SampleID{{KID: kid, Serial: leaked}}}
+	get[wire.Confirmed](t, n.ask("servers", "POST", wire.Path(wire.PathConfirmations, "servers"), wire.ConfirmTrustSet{Key: "ci-ssh", Instance: "a", NoFiles: true, Probe: &report}))
+	wantSamples(t, "after the rejection", samples("&instance=a"), []string{leaked}, []string{valid})
+
+	n.revokeSerial("ci-ssh", laptop, lifecycle.PrivilegeWithdrawn)
+	wantSamples(t, "after a stranger's revocation", samples("&instance=a"), []string{laptop, leaked}, []string{desktop, valid})
+	wantSamples(t, "for another machine", samples("&instance=b"), []string{laptop}, []string{desktop})
+}
+
 func TestProbesGetNoFalseSample(t *testing.T) {
 	n := start(t, withConsumers)
 	n.create(createCI)
