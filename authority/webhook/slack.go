@@ -106,16 +106,11 @@ func (r *slackRunner) readBatch(v *state.View) (leaves []*state.Leaf, end uint64
 				return leaves, end, nil
 			}
 			next, end = p.number+1, p.leaf.Index
-			if r.hook.Wants(p.leaf.Kind) && isForPeople(p.leaf.Kind) {
+			if r.hook.Wants(p.leaf.Kind) && p.leaf.Kind != state.EventCertExpiring { // a reminder replaces it
 				leaves = append(leaves, p.leaf)
 			}
 		}
 	}
-}
-
-// isForPeople excludes the event that a reminder replaces, and the routine events of test certificates.
-func isForPeople(kind string) bool {
-	return !slices.Contains([]string{state.EventCertExpiring, state.EventTestCertIssued, state.EventTestCertOffered, state.EventTestCertRevoked}, kind)
 }
 
 // summarize returns the messages for a batch. The limit applies to each kind, so that routine events

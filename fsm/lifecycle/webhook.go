@@ -26,7 +26,7 @@ type WebhookFormat string
 // WebhookSlack is the JSON of Slack's incoming webhooks.
 const WebhookSlack WebhookFormat = "slack"
 
-// EveryKind in the list of a webhook means all kinds of events.
+// EveryKind in the list of a webhook means all kinds of events, except the routine ones of test certificates.
 const EveryKind = "*"
 
 // Webhook is a receiver to which the leader sends events.
@@ -82,8 +82,9 @@ type SentReminder struct {
 
 // Wants reports whether the webhook receives events of this kind.
 func (w *Webhook) Wants(kind string) bool {
+	isRoutine := strings.HasPrefix(kind, "testcert.")
 	return slices.ContainsFunc(w.Kinds, func(k string) bool {
-		return k == EveryKind || k == kind || strings.HasPrefix(kind, k+".")
+		return (k == EveryKind && !isRoutine) || k == kind || strings.HasPrefix(kind, k+".")
 	})
 }
 

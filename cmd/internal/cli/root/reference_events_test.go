@@ -138,7 +138,7 @@ var eventTexts = map[string]string{
 	"signature.tallied":           "A node recorded how many signatures it has created.",
 	"testcert.issued":             "The cluster issued certificates for a consumer's [test identity](verifiers.md#automatic-tests).",
 	"testcert.offered":            "The cluster started a test: probes now present these test certificates.",
-	"testcert.revoked":            "The cluster revoked test certificates, to complete a test or because their identity has ended. Slack messages omit all `testcert` events.",
+	"testcert.revoked":            "The cluster revoked test certificates, to complete a test or because their identity has ended. A webhook gets `testcert` events only if it names them, and not for `*`.",
 	"token.authorized":            "An ACME challenge succeeded or failed.",
 	"token.changed":               "An ACME account's public key or contact addresses were changed.",
 	"token.collected":             "An expired API token or an unused ACME account was removed.",
