@@ -79,9 +79,14 @@ const CanaryVerb = "key.canary"
 // TestTokenVerb is the Verb of a JWT for a consumer's test identity.
 const TestTokenVerb = "jwt.test"
 
+// TestCertificateVerb is the Verb of a certificate for a consumer's test identity.
+const TestCertificateVerb = "cert.test"
+
 // IsTestVerb reports whether a signature with this Verb only tests a verifier. Reports count those separately,
 // and they do not show that a key is in use.
-func IsTestVerb(verb string) bool { return verb == CanaryVerb || verb == TestTokenVerb }
+func IsTestVerb(verb string) bool {
+	return verb == CanaryVerb || verb == TestTokenVerb || verb == TestCertificateVerb
+}
 
 // Record is one event. Empty strings and zero numbers are left out of the stored
 // line, Allowed is always written.

@@ -3,11 +3,8 @@ package issuing
 import (
 	"cmp"
 	"context"
-	"crypto/ecdsa"
 	"crypto/ed25519"
-	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/x509"
 	"slices"
 	"sync"
 	"time"
@@ -15,6 +12,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/internal/rehearsal"
 	"github.com/chancery-project/chancery/authority/pki"
@@ -89,7 +87,7 @@ func testSigner(v *state.View, self lifecycle.NodeID, name lifecycle.KeyID) (kid
 // issueTest signs and records one test certificate.
 func (s *Service) issueTest(ctx context.Context, t testTask) error {
 	caller := authority.Caller{Principal: t.Consumer, Shown: "test certificate, issued by the cluster"}
-	j := &issuance{Order: Order{Caller: caller, Issuer: string(t.Key), Profile: lifecycle.ProfileTest, ReceivedAt: s.Elapsed()}, verb: "cert.test"}
+	j := &issuance{Order: Order{Caller: caller, Issuer: string(t.Key), Profile: lifecycle.ProfileTest, ReceivedAt: s.Elapsed()}, verb: audit.TestCertificateVerb}
 	key, err := authority.FindKey(s.Ledger.View(), j.Issuer)
 	if err != nil {
 		return err
@@ -144,17 +142,7 @@ func (s *Service) draftTest(m signing.Authorization, id *lifecycle.TestIdentity,
 	if err != nil {
 		return nil, err
 	}
-	spki := id.PublicKey
-	if len(spki) == 0 {
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			return nil, err
-		}
-		if spki, err = x509.MarshalPKIXPublicKey(key.Public()); err != nil {
-			return nil, err
-		}
-	}
-	return ca.DraftTest(id, spki, profile, it.Serial)
+	return ca.DraftTest(id, profile, it.Serial)
 }
 
 // testAttempt delays the certificates of one series.

@@ -136,6 +136,7 @@ func (f *fleet) pass(total, step time.Duration) int {
 	before := len(f.updates)
 	for range total / step {
 		f.ledger.Clock().Advance(step)
+		f.ledger.Must(f.t, &command.AdvanceClock{Readings: []command.ClockReading{{Node: f.ledger.NodeID(), At: f.service.now()}}})
 		f.settle()
 	}
 	return len(f.updates) - before
@@ -163,6 +164,14 @@ func (f *fleet) issueReal() lifecycle.Serial {
 func (f *fleet) revokeReal(serial lifecycle.Serial, reason lifecycle.Reason) uint64 {
 	f.t.Helper()
 	f.asOwner(&command.RevokeCertificates{Items: []command.RevokeItem{{Serial: serial, Reason: reason}}})
+	return f.ledger.View().Position().Index
+}
+
+// revokeUntracked reports the leak of a certificate that need not be issued first, and returns the entry.
+func (f *fleet) revokeUntracked(n int) uint64 {
+	f.t.Helper()
+	id := lifecycle.UntrackedID{KID: f.kid(), Serial: lifecycle.NewRawSerial([]byte{2, byte(n >> 8), byte(n)})}
+	f.asOwner(&command.RevokeCertificates{Untracked: []command.UntrackedItem{{ID: id, Reason: lifecycle.KeyCompromise}}})
 	return f.ledger.View().Position().Index
 }
 

@@ -1,7 +1,6 @@
 package issuing
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -14,8 +13,14 @@ import (
 func TestOnlyAReportingProbeIsTested(t *testing.T) {
 	f := newFleet(t, 2)
 	leak := f.revokeReal(f.issueReal(), lifecycle.KeyCompromise)
+	if why := f.whyNoTest(f.kid(), leak); why != "" {
+		t.Errorf("the certificates are about to be issued, but: %s", why)
+	}
 	if got := f.pass(72*time.Hour, 6*time.Hour); got != 0 {
 		t.Fatalf("%d updates without a probe", got)
+	}
+	if why := f.whyNoTest(f.kid(), leak); why != "" {
+		t.Errorf("a test is coming, but: %s", why)
 	}
 	f.start()
 	if !f.isTested(f.kid(), leak) {
@@ -104,9 +109,7 @@ func TestBurstOfRevocationsSharesTests(t *testing.T) {
 	kid, first := f.kid(), len(f.updates)
 	var last uint64
 	for n := range revocations {
-		id := lifecycle.UntrackedID{KID: kid, Serial: lifecycle.NewRawSerial([]byte{2, byte(n >> 8), byte(n)})}
-		f.asOwner(&command.RevokeCertificates{Untracked: []command.UntrackedItem{{ID: id, Reason: lifecycle.KeyCompromise}}})
-		last = f.ledger.View().Position().Index
+		last = f.revokeUntracked(n)
 		f.ledger.Clock().Advance(time.Minute / revocations)
 		if rehearsal.Plan(f.ledger.View(), f.service.now()) != nil {
 			f.settle()
@@ -129,9 +132,7 @@ func TestEndlessLeaksStayWithinTheBound(t *testing.T) {
 	kid := f.kid()
 	var last uint64
 	for n := range lifecycle.MaxTestCertificates + 10 {
-		id := lifecycle.UntrackedID{KID: kid, Serial: lifecycle.NewRawSerial([]byte{2, byte(n >> 8), byte(n)})}
-		f.asOwner(&command.RevokeCertificates{Untracked: []command.UntrackedItem{{ID: id, Reason: lifecycle.KeyCompromise}}})
-		last = f.ledger.View().Position().Index
+		last = f.revokeUntracked(n)
 		f.pass(time.Minute, time.Minute)
 	}
 	if got := f.series(kid).Listed(); got != 216 || !strings.Contains(f.whyNoTest(kid, last), "only daily tests") {
@@ -184,29 +185,5 @@ func TestExpiredSeriesIsDeleted(t *testing.T) {
 	f.pass(46*24*time.Hour, 23*time.Hour)
 	if got := f.series(old).Certificates; len(got) != 0 {
 		t.Errorf("the series still has %+v", got)
-	}
-}
-
-// BenchmarkListUpdates runs the node and the leader through 100 leaks in ten minutes. It reports how many
-// entries change the revocation list, each of which can cause a CRL.
-func BenchmarkListUpdates(b *testing.B) {
-	for _, identities := range []int{0, 50} {
-		b.Run(fmt.Sprint("identities=", identities), func(b *testing.B) {
-			const leaks = 100
-			updates := 0
-			for range b.N {
-				b.StopTimer()
-				f := newFleet(b, identities)
-				if identities > 0 {
-					f.start()
-				}
-				b.StartTimer()
-				for range leaks {
-					f.revokeReal(f.issueReal(), lifecycle.KeyCompromise)
-					updates += 1 + f.pass(6*time.Second, 6*time.Second)
-				}
-			}
-			b.ReportMetric(float64(updates)/float64(b.N), "updates/op")
-		})
 	}
 }

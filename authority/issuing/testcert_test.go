@@ -69,12 +69,21 @@ func TestTestCertificatesAreOnlyForTheIdentity(t *testing.T) {
 	}
 	intents := 0
 	for e, err := range f.journal.Unsettled() {
-		if err == nil && e.Kind == audit.SignIntent && e.Principal == "app" && strings.Contains(e.Detail, "test certificate") {
+		if err == nil && e.Kind == audit.SignIntent && e.Principal == "app" && audit.IsTestVerb(e.Verb) && strings.Contains(e.Detail, "test certificate") {
 			intents++
 		}
 	}
 	if intents != 7 {
 		t.Errorf("the audit journal shows %d tests", intents)
+	}
+}
+
+func TestWebhooksGetTestEventsOnlyByName(t *testing.T) {
+	all, named := lifecycle.Webhook{Kinds: []string{lifecycle.EveryKind, "cert"}}, lifecycle.Webhook{Kinds: []string{"testcert"}}
+	for _, kind := range []string{state.EventTestCertIssued, state.EventTestCertOffered, state.EventTestCertRevoked} {
+		if all.Wants(kind) || !named.Wants(kind) {
+			t.Errorf("%s: * selects it: %v, its group does: %v", kind, all.Wants(kind), named.Wants(kind))
+		}
 	}
 }
 
@@ -199,6 +208,9 @@ func TestRefusedTestCertificateBacksOff(t *testing.T) {
 	if got := len(f.ledger.View().TestSeries(f.key, "app-1", f.kid()).Certificates); got != 6 || rest != firstPause {
 		t.Errorf("the other consumer has %d certificates, and the next attempt is in %s", got, rest)
 	}
+	if why := f.whyNoTest(f.kid(), 1); !strings.Contains(why, "cannot certify the test identity of app-0") {
+		t.Errorf("the report says %q", why)
+	}
 	records := f.journal.Head().Seq
 	f.gone += rest
 	if _, rest = f.service.issueMissingTests(ctx, f.ledger.View(), attempts); rest != 2*firstPause || f.journal.Head().Seq > records+2 {
@@ -247,7 +259,7 @@ func TestApplyChecksTestCertificates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, err := ca.DraftTest(&c.id, c.id.PublicKey, c.profile, c.serial)
+		d, err := ca.DraftTest(&c.id, c.profile, c.serial)
 		if err != nil {
 			t.Fatal(name, err)
 		}

@@ -1,6 +1,9 @@
 package pki
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/x509"
 	"fmt"
 
@@ -22,9 +25,20 @@ func TestProfile(purpose lifecycle.Purpose, use lifecycle.TestUse) *Profile {
 	return NewProfile(lifecycle.ProfileTest, 0, terms)
 }
 
-// DraftTest drafts an X.509 certificate for a test identity and a SubjectPublicKeyInfo. The names were
-// authorized when the identity was set, so only the limits of the CA apply to them.
-func (ca *CA) DraftTest(id *lifecycle.TestIdentity, spki []byte, profile *Profile, serial lifecycle.Serial) (*Draft, error) {
+// DraftTest drafts an X.509 certificate for the probe key of a test identity, or else for a new key whose
+// private half it discards. The names were authorized when the identity was set, so only the limits of the
+// CA apply to them.
+func (ca *CA) DraftTest(id *lifecycle.TestIdentity, profile *Profile, serial lifecycle.Serial) (*Draft, error) {
+	spki := id.PublicKey
+	if len(spki) == 0 {
+		discarded, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		if err != nil {
+			return nil, err
+		}
+		if spki, err = x509.MarshalPKIXPublicKey(discarded.Public()); err != nil {
+			return nil, err
+		}
+	}
 	key, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
 		return nil, fmt.Errorf("%w: read the probe key: %w", ErrOrder, err)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -51,8 +52,29 @@ func WhyNoTest(v *state.View, s *lifecycle.TestSeries, certIndex uint64, now lif
 	if refusal, err := v.WhyProbeKeyRefused(s.Consumer, s.Key); refusal != "" || err != nil {
 		return fmt.Sprintf("the probe key of %s cannot be certified (%s): run chancery consumer register %[1]s --again, and enrol it with --probe-key", s.Consumer, refusal), err
 	}
-	if slices.ContainsFunc(v.InstancesByKID(s.KID), func(i *lifecycle.Instance) bool { return Issues(v, i.Node, s.Key, s.KID) }) {
+	if !slices.ContainsFunc(v.InstancesByKID(s.KID), func(i *lifecycle.Instance) bool { return Issues(v, i.Node, s.Key, s.KID) }) {
+		return fmt.Sprintf("CA key %s no longer issues, and the test certificates that it issued for %s have run out", s.KID, s.Consumer), nil
+	}
+	return whyRefused(v, s, now)
+}
+
+// whyRefused drafts a control to learn whether the limits of an X.509 CA forbid the test identity.
+func whyRefused(v *state.View, s *lifecycle.TestSeries, now lifecycle.Instant) (string, error) {
+	row := v.CACertByKID(s.KID)
+	if row == nil || stockOf(v, s, now).hasControl {
 		return "", nil
 	}
-	return fmt.Sprintf("CA key %s no longer issues, and the test certificates that it issued for %s have run out", s.KID, s.Consumer), nil
+	cert, err := pki.ParseCA(row.DER)
+	if err != nil {
+		return "", fmt.Errorf("read the CA certificate of %s: %w", s.KID, err)
+	}
+	ca, err := pki.NewCA(cert, v.Key(s.Key).Alg, pki.Links{})
+	if err != nil {
+		return "", err
+	}
+	profile := pki.TestProfile(lifecycle.ForCertificate, lifecycle.TestControl)
+	if _, refusal := ca.DraftTest(v.TestIdentity(s.Consumer), profile, lifecycle.NewSerial(now, [13]byte{})); refusal != nil {
+		return fmt.Sprintf("%s cannot certify the test identity of %s (%v): change it with chancery consumer register %[2]s --replace --probe-as NAME", s.Key, s.Consumer, refusal), nil
+	}
+	return "", nil
 }

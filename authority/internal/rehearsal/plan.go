@@ -230,12 +230,12 @@ func (h *history) nextOfferAt(why cause) lifecycle.Instant {
 // nextTest returns the spare for the test that a series needs, or nil if it needs none or cannot have it.
 func (p *planner) nextTest(s *lifecycle.TestSeries) (*lifecycle.TestCertificate, cause) {
 	id := p.view.TestIdentityFor(s.Consumer, s.Key)
-	if id == nil {
+	if id == nil || !IsTrusted(p.view, s.KID, p.now) {
 		return nil, noCause
 	}
 	last := s.LastOffer(id.Index)
 	for _, why := range []cause{afterCompromise, retry, daily, afterRevocation} {
-		if !p.applies(why, s, last) || s.Listed() >= maxListed[why] || !IsTrusted(p.view, s.KID, p.now) || len(p.probingMachines(s)) == 0 {
+		if !p.applies(why, s, last) || s.Listed() >= maxListed[why] || len(p.probingMachines(s)) == 0 {
 			continue
 		}
 		if spare := p.spareFor(why, s, last); spare != nil {
