@@ -70,7 +70,7 @@ func (c Cluster) CRL(ca *lifecycle.CACert) CRL {
 		l.Suspended = ver.State == lifecycle.Suspended
 		l.restoreHint = c.restoreHint(ver, l.Holders)
 	}
-	if index := c.View.CertTally(ca.KID).RevokedIndex; index != 0 {
+	if index := c.View.CertTally(ca.KID).LastRealChange(); index != 0 {
 		l.Outdated = c.PublishedAt(ca.KID, index) == 0
 	}
 	row, issuer := c.View.CRLState(ca.KID, 0), c.View.Issuer(ca.Issuer)

@@ -92,7 +92,7 @@ func (c Cluster) revocationStuck(l CRL) bool {
 	if !l.Outdated || l.Expired && len(l.Holders.Remaining()) == 0 && l.restoreHint == "" { // verifiers reject all its certificates for good
 		return false
 	}
-	return l.Blocked() || l.Overdue || c.Now > c.entryTime(c.View.CertTally(l.CA.KID).RevokedIndex).Add(revocationGrace)
+	return l.Blocked() || l.Overdue || c.Now > c.entryTime(c.View.CertTally(l.CA.KID).LastRealChange()).Add(revocationGrace)
 }
 
 func (c Cluster) staleCRL(l CRL) Problem {

@@ -85,7 +85,7 @@ func listedAt(h health.Cluster, link state.CALink) (at lifecycle.Instant) {
 func certPublication(h health.Cluster, o state.Outcome, kids map[string]bool) publication {
 	var p publication
 	for _, ca := range h.View.CACerts(o.Key) {
-		if h.View.CertTally(ca.KID).RevokedIndex >= o.Index && (len(kids) == 0 || kids[ca.KID]) {
+		if h.View.CertTally(ca.KID).LastRealChange() >= o.Index && (len(kids) == 0 || kids[ca.KID]) {
 			p.require(h, ca, o.Index)
 		}
 	}

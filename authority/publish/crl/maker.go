@@ -46,11 +46,14 @@ type Maker struct {
 	made    map[listID]time.Time   // when this process signed an own list
 	former  map[string]formerNames // by kid
 	standby map[listID]*standby
+
+	// forTests has the number of the last list that this process signed only to add test certificates.
+	forTests map[listID]uint64
 }
 
 // NewMaker makes one.
 func NewMaker(c Config) *Maker {
-	return &Maker{c, map[listID]time.Time{}, map[string]formerNames{}, map[listID]*standby{}}
+	return &Maker{c, map[listID]time.Time{}, map[string]formerNames{}, map[listID]*standby{}, map[listID]uint64{}}
 }
 
 const (
@@ -165,7 +168,11 @@ func (m *Maker) due(v *state.View, is *lifecycle.Issuer, ca *lifecycle.CACert, s
 	if lost || superseded || v.CRLPredatesRecovery(ca.KID, shard, row.Number) {
 		return max(gather-age, 0)
 	}
-	if v.CertTally(ca.KID).RevokedIndex > row.AtIndex {
+	tally := v.CertTally(ca.KID)
+	if tally.LastRealChange() > row.AtIndex && m.forTests[listID{ca.KID, shard}] == row.Number {
+		return 0 // a test must not delay a real revocation
+	}
+	if tally.RevokedIndex > row.AtIndex {
 		return max(have.gather()-age, 0)
 	}
 	return max(time.Duration(is.CRLEvery)*time.Millisecond-age, 0)
@@ -255,6 +262,9 @@ func (m *Maker) signNow(ctx context.Context, v *state.View, is *lifecycle.Issuer
 	}
 	fault.Reached(fault.CRLKept)
 	m.made[listID{ca.KID, shard}] = m.Clock()
+	if row, tally := v.CRLState(ca.KID, shard), v.CertTally(ca.KID); row != nil && tally.LastRealChange() <= row.AtIndex && row.AtIndex < tally.RevokedIndex {
+		m.forTests[listID{ca.KID, shard}] = f.Number
+	}
 	m.Logger.Info("signed a CRL", "key", ca.Issuer, "kid", ca.KID, "number", f.Number, "entries", d.Entries, "size_bytes", len(der))
 	return gather, nil
 }
