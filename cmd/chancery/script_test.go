@@ -40,8 +40,9 @@ var commands = map[string]func(*testscript.TestScript, bool, []string){
 	"takes": takes,
 	"until": until,
 
-	"receiver": startReceiver,
-	"terminal": onTerminal,
+	"jwtservice": startJWTService,
+	"receiver":   startReceiver,
+	"terminal":   onTerminal,
 }
 
 // exitCode is "code N program args...": the program must end with exactly N.

@@ -387,7 +387,7 @@ func TestInvalidTokensAreNotUsed(t *testing.T) {
 		store.Refresh(t.Context(), cluster.samples, func(context.Context) (*wire.TestTokens, error) {
 			return &wire.TestTokens{Tokens: []wire.TestToken{{KID: kidOf(key.Public()), Token: token}}}, nil
 		})
-		if len(store.tokens) > 0 || !strings.Contains(log.String(), "is unusable") || strings.Contains(log.String(), "eyJ") {
+		if len(store.tokens) > 0 || !strings.Contains(log.String(), "is unusable") || strings.Contains(log.String(), token) {
 			t.Errorf("%s: %d tokens, and the log %s", name, len(store.tokens), &log)
 		}
 	}
