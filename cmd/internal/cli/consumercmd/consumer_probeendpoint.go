@@ -19,6 +19,9 @@ const (
 	// Probes look like failed logins, so one that fails is repeated less and less often.
 	firstProbeBackoff = time.Second
 	maxProbeBackoff   = 5 * time.Minute
+	// maxTokenBackoff applies while a service accepts a revoked JWT key. Its rejection must be seen before
+	// the test token expires.
+	maxTokenBackoff = time.Minute
 	// maxControlBackoff is longer, because a verifier may never accept some trusted keys.
 	maxControlBackoff = probeInterval
 	// probeInterval is how long a change of the service alone can go unnoticed.
@@ -130,6 +133,9 @@ func (e *endpoint) finish(round *probeRound, report wire.EndpointReport) {
 		delay = min(e.backoff, maxControlBackoff)
 		if !passed(result) {
 			delay = min(delay, maxProbeBackoff)
+		}
+		if len(result.Accepted) > 0 && round.samples.Purpose.SignsTokens() && round.samples.TestIdentity != "" {
+			delay = min(delay, maxTokenBackoff)
 		}
 		e.backoff = 2 * delay
 	}

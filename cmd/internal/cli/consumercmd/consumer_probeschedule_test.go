@@ -267,3 +267,17 @@ func TestWhichEndpointsDelayARotation(t *testing.T) {
 		}
 	}
 }
+
+func TestAcceptedTestTokenIsRetriedEveryMinute(t *testing.T) {
+	for identity, wantFrequent := range map[string]bool{"": false, "chancery-probe": true} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newProbingAgent(t, lifecycle.ForToken, takes(0, acceptsOld))
+			a.files.out, a.samples.TestIdentity = "", identity
+			go a.reporter.run(t.Context())
+			time.Sleep(time.Hour)
+			if n := a.probeCount(); (n >= 60) != wantFrequent {
+				t.Errorf("%d rounds in an hour with the test identity %q", n, identity)
+			}
+		})
+	}
+}
