@@ -16,29 +16,25 @@ import (
 const probeHelp = `
 
 			A probe tests that the running service rejects what is revoked, and accepts what is not. It
-			runs after each change, and hourly, and looks like failed logins. Repeat --probe and
-			--probe-exec for up to 64 endpoints; the machine is tested only if all of them are. To
-			connect to another address than the URL's host, put it first, as in
-			127.0.0.1:8443=https://www.example.com/. A rotation waits while the service refuses the new
-			key and accepts another, except with --format=pem.
+			runs after each change, and hourly. It uses the consumer's test identity, if 'chancery
+			consumer register --probe-as' has set one. Repeat --probe and --probe-exec for up to 64
+			endpoints; the machine is tested only if all of them are. To connect to another address than
+			the URL's host, put it first, as in 127.0.0.1:8443=https://www.example.com/.
 
-			For JWTs, --probe is an http or https URL that requires a bearer token. The probe sends at
-			most 12 tokens a minute with a key ID that the service may not know, and none while the key
-			has no active version.
+			For JWTs, --probe is a URL that responds with 200 only to a valid bearer token. Use https,
+			or http on a loopback address. Without a test identity, the service's errors must distinguish
+			an expired token from a bad signature. Each endpoint gets about 12 tokens a minute at most
+			with a key ID that it may not know.
 
 			For a CA, --probe is tls://HOST:PORT or ssh://[USER@]HOST[:PORT], which need no private key.
-			nginx and Node.js report an untrusted certificate only after the handshake: give them an
-			https URL that responds with 200. That probe logs in as the consumer's test identity, with
-			the key from 'chancery consumer enrol --probe-key'. A TLS server's certificate is verified
-			unless its address is a loopback address. An SSH host key is not.
+			For nginx and Node.js, use an https URL that responds with 200; that needs 'chancery consumer
+			enrol --probe-key'. A TLS server's certificate is verified unless its address is a loopback
+			address. An SSH host key is not.
 
-			For an X.509 CA, the --probe-exec command is the service's own client, such as psql. It must
-			log in with cert.pem and key.pem in the directory CHANCERY_TEST, and exit with 0 only if that
-			succeeds. It needs the probe key too.
-
-			For other keys, the --probe-exec command must exit with 0 only for a valid signature.
-			CHANCERY_TEST has the files message and signature, and for JWTs an expired token. It has no
-			public key: the command must use the verifier's own.`
+			A --probe-exec command must exit with 0 only if the service accepts the files in the directory
+			CHANCERY_TEST. For an X.509 CA, those are cert.pem and key.pem, which need the probe key too.
+			For other keys, they are message and signature, and token for JWTs. Without a test identity,
+			that token has expired, and the command must ignore that.`
 
 func probeFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
