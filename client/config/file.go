@@ -28,6 +28,8 @@ const (
 
 	// The key is not a PEM block, so that programs that read the file as a CA bundle skip it.
 	probeKeyPrefix = "probe-key:"
+	// A file with a key has another header, so that older programs ask for an upgrade.
+	probeKeyHeader = fileHeader + ".1"
 )
 
 var apiToken = regexp.MustCompile(`^chy_[0-9a-f]{16}_[\w-]{43}$`)
@@ -38,11 +40,12 @@ func IsFile(context string) bool { return strings.ContainsAny(context, "/"+strin
 
 // Encode returns the text of the file. The token comes last, so that ReadFile notices any truncation.
 func (f File) Encode() string {
-	var probeKey string
+	header, probeKey := fileHeader, ""
 	if len(f.ProbeKey) > 0 {
+		header = probeKeyHeader
 		probeKey = probeKeyPrefix + " " + base64.StdEncoding.EncodeToString(f.ProbeKey) + "\n"
 	}
-	return fileHeader + "\n" +
+	return header + "\n" +
 		"# Keep this file secret. Pass its path to chancery --context.\n" +
 		addrsPrefix + " " + strings.Join(f.Addrs, ",") + "\n" +
 		f.CA +
@@ -90,7 +93,7 @@ func parseFile(path, text string) (File, error) {
 		line = strings.TrimSpace(line)
 		switch {
 		case line == "", strings.HasPrefix(line, "#"):
-		case !hasHeader && line == fileHeader:
+		case !hasHeader && (line == fileHeader || line == probeKeyHeader):
 			hasHeader = true
 		case !hasHeader && strings.HasPrefix(line, "chancery-context/"):
 			return File{}, &userinput.Error{Name: path, Cause: "has an unknown version, or has lost its line breaks", Remedy: "upgrade this program, or copy the file again"}

@@ -18,8 +18,8 @@ func TestFileWithProbeKey(t *testing.T) {
 	file.ProbeKey = der
 	text, encoded := file.Encode(), base64.StdEncoding.EncodeToString(der)
 	line := "probe-key: " + encoded + "\n"
-	if strings.Replace(text, line, "", 1) != sample.Encode() {
-		t.Errorf("the key is not one added line:\n%s", text)
+	if strings.NewReplacer(line, "", "context/1.1\n", "context/1\n").Replace(text) != sample.Encode() || !strings.HasPrefix(text, "chancery-context/1.1\n") {
+		t.Errorf("the key must add one line and change the version:\n%s", text)
 	}
 	for name, variant := range map[string]string{
 		"as written":      text,
