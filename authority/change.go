@@ -227,7 +227,7 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		}
 		reads = append(reads, grantReads...)
 		if req.Read != "" {
-			if !compose.MatchesRead(req.Read, body, v.ReplacedBy(body)) {
+			if !compose.MatchesRead(req.Read, body, req.visibleBase(v, body)) {
 				return Result{}, Refuse(state.PreconditionFailed, "run the command again", "the object has changed since the request was built from it")
 			}
 			reads = append(reads, v.BaseReads(body)...) // Apply rejects the entry if the object changes meanwhile

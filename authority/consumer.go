@@ -96,8 +96,14 @@ func (s *Service) UpdateConsumerAndAccept(ctx context.Context, req Request, ifMa
 		}
 		body.Consumer = r // a later plan starts from the request again
 		warnings, err = retainAddedFields(v, req, addedConsumerFields, command.Format6, command.ConsumerRecordOf(c), &body.Consumer)
+		if err != nil {
+			return nil, nil, err
+		}
+		if r.TestIdentity == nil && v.TestGrantOf(body) != nil { // the identity was retained for an older client
+			return nil, nil, Refuse(state.Invalid, upgradeClient, "the request would extend the test identity of %s to a new key or enrolment, and this client does not know test identities", r.Name)
+		}
 		warnings = append(warnings, testIdentityWarnings(v, body, enrol)...)
-		return body, []command.RowRef{state.RefConsumer(c)}, err
+		return body, []command.RowRef{state.RefConsumer(c)}, nil
 	})
 	res.Warnings = append(res.Warnings, warnings...)
 	if err != nil || res.DryRun || res.Outcome.Replayed {

@@ -51,7 +51,7 @@ var (
 	}
 	addedConsumerFields = []addedField{
 		{"ephemeral", command.Format7, true},
-		{"test_identity", command.Format9, true}, // the request is authorized as if it had the field
+		{"test_identity", command.Format9, true}, // UpdateConsumer refuses the changes that would grant more
 		{"clients_only", command.Format9, true},
 		{"no_probe", command.Format9, true},
 	}
@@ -134,6 +134,18 @@ func (r Request) knownFormat(signs bool) (format uint64, certain bool) {
 		return command.Format5, false
 	}
 	return 0, false
+}
+
+// visibleBase returns the values that a command replaces, without a consumer's fields that the client
+// cannot have read.
+func (r Request) visibleBase(v *state.View, body command.Body) []byte {
+	update, ok := body.(*command.UpdateConsumer)
+	if known, _ := r.knownFormat(false); !ok || known >= command.Format9 {
+		return v.ReplacedBy(body)
+	}
+	stored := command.ConsumerRecordOf(v.Consumer(update.Consumer.Name))
+	stored.TestIdentity, stored.ClientsOnly, stored.NoProbe = nil, false, false
+	return command.Marshal(&stored)
 }
 
 // hasField reports whether the field at path is set in v or, if v is a list, in one of its items. An
