@@ -1,10 +1,12 @@
 package diff
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -17,6 +19,7 @@ func (c *comparison) consumer(was, is *lifecycle.Consumer) {
 		if was.Ephemeral || is != nil && is.Ephemeral {
 			words = append(words, "--ephemeral="+strconv.FormatBool(was.Ephemeral))
 		}
+		words = append(words, probeFlags(was, cmp.Or(is, new(lifecycle.Consumer)))...)
 		if was.Contact != "" {
 			words = append(words, "--contact", was.Contact)
 		}
@@ -41,4 +44,61 @@ func (c *comparison) consumer(was, is *lifecycle.Consumer) {
 		c.add(Change{Subject: "consumer " + is.Name, What: fmt.Sprintf("is %s for %v, expects %d, owner %s", is.Class, is.Keys, is.Expect, is.Owner),
 			Acts: c.is.acts(is.Name, state.EventConsumerChanged), Undo: register(is.Name, "--replace")})
 	}
+	if was != nil && is != nil && is.RetiredAt == 0 {
+		c.probeOptions(was, is)
+	}
+}
+
+// probeOptions reports changes to the test identity, --clients-only and --no-probe.
+func (c *comparison) probeOptions(was, is *lifecycle.Consumer) {
+	before, after := command.TestIdentityOf(was.TestIdentity), command.TestIdentityOf(is.TestIdentity)
+	ch := Change{Subject: "consumer " + is.Name, Acts: c.is.acts(is.Name, state.EventTestIdentitySet, state.EventTestIdentityEnded)}
+	undo := typed(append([]string{"consumer", "register", is.Name, "--replace"}, probeFlags(was, is)...)...)
+	switch {
+	case !before.Equal(after):
+		ch.What, ch.Undo = fmt.Sprintf("has the test identity %s instead of %s", after, before), undo
+		if before != nil {
+			ch.Note = "if its probe needs a key or JWTs, it has to enrol again"
+		}
+		c.add(ch)
+	case after != nil && was.TestIdentity.Index != is.TestIdentity.Index:
+		ch.What, ch.Next = "has a new probe key, or its test identity was set again", typed("consumer", "show", is.Name)
+		c.add(ch)
+	}
+	if was.ClientsOnly != is.ClientsOnly || was.NoProbe != is.NoProbe {
+		c.add(Change{Subject: ch.Subject, What: fmt.Sprintf("has --clients-only=%t and --no-probe=%t", is.ClientsOnly, is.NoProbe),
+			Acts: c.is.acts(is.Name, state.EventConsumerChanged), Undo: undo})
+	}
+}
+
+// probeFlags returns the flags of consumer register that restore the probe options of was.
+func probeFlags(was, is *lifecycle.Consumer) (words []string) {
+	if was.ClientsOnly || is.ClientsOnly {
+		words = append(words, "--clients-only="+strconv.FormatBool(was.ClientsOnly))
+	}
+	if was.NoProbe || is.NoProbe {
+		words = append(words, "--no-probe="+strconv.FormatBool(was.NoProbe))
+	}
+	want, have := was.TestIdentity, cmp.Or(is.TestIdentity, new(lifecycle.TestIdentity))
+	if want == nil {
+		if is.TestIdentity != nil {
+			words = append(words, "--probe-as=")
+		}
+		return words
+	}
+	add := func(flag string, values []string, isSet bool) {
+		values = slices.DeleteFunc(slices.Clone(values), func(value string) bool { return value == "" })
+		for _, value := range values {
+			words = append(words, flag, value)
+		}
+		if len(values) == 0 && isSet {
+			words = append(words, flag+"=")
+		}
+	}
+	add("--probe-as", []string{want.Name}, false)
+	add("--probe-dns", want.DNS, len(have.DNS) > 0)
+	add("--probe-uri", want.URIs, len(have.URIs) > 0)
+	add("--probe-audience", []string{want.Audience}, have.Audience != "")
+	add("--probe-issuer", []string{want.Issuer}, have.Issuer != "")
+	return words
 }
