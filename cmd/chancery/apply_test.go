@@ -67,6 +67,7 @@ func TestApply(t *testing.T) {
 		{name: "access", nodes: "1"},
 		{name: "spelling", nodes: "1"},
 		{name: "consumers", nodes: "1"},
+		{name: "test-identity", nodes: "1"},
 		{name: "sso", nodes: "1"},
 	}
 	if *applyNodeDown {

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -14,11 +15,25 @@ import (
 )
 
 func registrationOf(v *wire.ConsumerView) Registration {
-	r := Registration{Owner: v.Owner, Contact: v.Contact, Class: v.Class, Expect: v.Expect, Lifetime: v.Lifetime, Ephemeral: v.Ephemeral}
+	r := Registration{Owner: v.Owner, Contact: v.Contact, Class: v.Class, Expect: v.Expect, Lifetime: v.Lifetime, Ephemeral: v.Ephemeral,
+		ClientsOnly: v.ClientsOnly, NoProbe: v.NoProbe}
+	r.setTestIdentity(cmp.Or(v.TestIdentity, new(wire.TestIdentity)))
 	for _, k := range v.Keys {
 		r.Keys = append(r.Keys, k.Key)
 	}
 	return r
+}
+
+func (r *Registration) setTestIdentity(t *wire.TestIdentity) {
+	r.ProbeAs, r.ProbeDNS, r.ProbeURIs, r.ProbeAudience, r.ProbeIssuer = t.Name, t.DNS, t.URIs, t.Audience, t.Issuer
+}
+
+// testIdentity returns nil without probe_as.
+func (r *Registration) testIdentity() *wire.TestIdentity {
+	if r.ProbeAs == "" {
+		return nil
+	}
+	return &wire.TestIdentity{Name: r.ProbeAs, DNS: r.ProbeDNS, URIs: r.ProbeURIs, Audience: r.ProbeAudience, Issuer: r.ProbeIssuer}
 }
 
 // loginOf returns the JWT rules with which a principal can log in before the plan is applied.
@@ -79,19 +94,26 @@ func (p *planner) planRegistration(name string, e *entry[Consumer]) (Registratio
 		have = registrationOf(&read)
 	}
 	want := e.over(Consumer{Registration: have}).Registration
+	hasDetails := len(want.ProbeDNS)+len(want.ProbeURIs) > 0 || want.ProbeAudience != "" || want.ProbeIssuer != ""
+	if hasDetails && want.ProbeAs == "" {
+		p.addf(e.at, "probe_dns, probe_uris, probe_audience and probe_issuer require probe_as")
+	}
 	action, fields := compare(exists, have, &want)
 	if action == "" {
 		return want, nil
 	}
 	c := p.add(action, Consumers, name, fields)
-	c.Unfenced, c.Ungoverned = true, !exists
+	c.Unfenced, c.Ungoverned = true, !exists && want.ProbeAs == ""
 	request := wire.RegisterConsumer{Name: name, Owner: want.Owner, Contact: want.Contact, Keys: want.Keys, Class: want.Class,
-		Expect: want.Expect, Lifetime: want.Lifetime, Ephemeral: want.Ephemeral}
+		Expect: want.Expect, Lifetime: want.Lifetime, Ephemeral: want.Ephemeral, TestIdentity: want.testIdentity(), ClientsOnly: want.ClientsOnly, NoProbe: want.NoProbe}
 	request.NoToken = !exists && p.state.format >= command.Format8
 	record := translate.Consumer(name, &request)
 	record.Class, record.Expect, record.Lifetime = want.Class, want.Expect, want.Lifetime // in a file, zero selects no default
 	update := &command.UpdateConsumer{Consumer: record}
 	p.check(e.at, update.Check())
+	if want.ProbeAs != "" || want.ClientsOnly || want.NoProbe {
+		p.planProbeOptions(c, e.at, have, record)
+	}
 	if exists {
 		c.before, c.reload, c.basedOn, c.intent = have, reloadRegistration(name), client.BasedOn(&read), update
 	} else if len(e.spec.JWTs) == 0 {
@@ -111,6 +133,20 @@ func (p *planner) planRegistration(name string, e *entry[Consumer]) (Registratio
 		p.linkConsumerKey(c, key)
 	}
 	return want, c
+}
+
+// planProbeOptions completes a change whose record has a test identity, clients_only or no_probe.
+func (p *planner) planProbeOptions(c *Change, at path, have Registration, record command.ConsumerRecord) {
+	if p.state.format < command.Format9 {
+		p.addf(at, "probe_as, clients_only and no_probe require state format %d: upgrade every node, then run chancery cluster raise-format", command.Format9)
+	}
+	switch {
+	case record.TestIdentity == nil:
+	case c.Action == Create:
+		c.intent = &command.RegisterConsumer{Consumer: record}
+	case !record.TestIdentity.Equal(translate.TestIdentity(have.testIdentity())):
+		p.plan.Warnf("%s gets a new test identity; if its probe needs a key or JWTs, run chancery consumer register %s --again --out FILE, and enrol again", at, record.Name)
+	}
 }
 
 // withoutToken discards the enrolment token that formats before 8 always create, because CI systems log

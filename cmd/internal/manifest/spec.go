@@ -61,6 +61,14 @@ type Registration struct {
 	Expect    int                     `json:"expect"`
 	Lifetime  lifecycle.Milliseconds  `json:"lifetime"`
 	Ephemeral bool                    `json:"ephemeral"`
+
+	ProbeAs       string   `json:"probe_as,omitempty"`
+	ProbeDNS      []string `json:"probe_dns,omitempty"`
+	ProbeURIs     []string `json:"probe_uris,omitempty"`
+	ProbeAudience string   `json:"probe_audience,omitempty"`
+	ProbeIssuer   string   `json:"probe_issuer,omitempty"`
+	ClientsOnly   bool     `json:"clients_only,omitempty"`
+	NoProbe       bool     `json:"no_probe,omitempty"`
 }
 
 // Login holds the field of a consumer that belongs to its principal.
