@@ -278,6 +278,11 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "consumer.register", body: `{"name":"$t-new","owner":"me","keys":["$t-key"]}`, want: only(keyManagers)},
 		{name: "consumer.register: for another's key too", body: `{"name":"$t-new","owner":"me","keys":["$t-key","bob-key"]}`, want: only(asAdmin | asOperator)},
 		{name: "consumer.register: under a principal's name", body: `{"name":"admin","owner":"me","keys":["$t-key"]}`, want: expect{"already_exists": keyManagers}},
+		// A test identity also requires the role signer, and a name that the profile gives the caller.
+		{name: "consumer.register: test identity for JWTs", body: `{"name":"$t-new","owner":"me","keys":["$t-jwt"],"test_identity":{"name":"probe","audience":"api"}}`, want: only(asOwner)},
+		{name: "consumer.register: test identity for certificates", body: `{"name":"$t-new","owner":"me","keys":["$t-ca"],"test_identity":{"name":"probe"}}`, want: only(asOwner)},
+		{name: "consumer.register: test identity for SSH", body: `{"name":"$t-new","owner":"me","keys":["$t-ssh"],"test_identity":{"name":"probe"}}`, want: only(asOwner)},
+		{name: "consumer.change: test identity", object: "$t-app", body: `{"owner":"me","keys":["$t-ca"],"test_identity":{"name":"probe"}}`, want: only(asOwner)},
 		{name: "consumer.change", object: "$t-app", body: `{"owner":"me","keys":["$t-key"],"enrol":true}`, want: only(keyManagers)},
 		{name: "consumer.change: to another's key", object: "$t-app", body: `{"owner":"me","keys":["bob-key"],"enrol":true}`, want: only(asAdmin | asOperator)},
 		{name: "consumer.retire", object: "$t-app", body: comment, want: only(keyManagers)},

@@ -20,6 +20,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -114,6 +115,11 @@ func (f *liarFixture) cases() []liarCase {
 
 		{line: "consumer register new --owner me --key web", signs: 1},
 		{line: "consumer register app --replace --expect 3", signs: 1},
+		{line: "consumer register new --owner me --key corp --probe-as probe --probe-dns probe.corp.test --probe-uri spiffe://corp.test/probe --clients-only", signs: 1},
+		{line: "consumer register app --replace --no-probe", signs: 1},
+		{line: "consumer register probed --replace --expect 3", signs: 1},
+		{line: "consumer register probed --replace --probe-audience other --probe-issuer https://127.0.0.1/other", signs: 1},
+		{line: "consumer register probed --replace --accept-enrolment " + f.enrolment, signs: 1},
 		{line: "consumer retire app --comment c", signs: 1},
 		{line: "consumer waive app --key rolling --version 3 --comment c", signs: 1},
 
@@ -257,6 +263,7 @@ type liarFixture struct {
 	twins     map[string]string // values of the same kind, which a node can pass off as each other
 	serials   []string          // on hold
 	proposals []string
+	enrolment string // the digest of an enrolment that waits for a signed change
 	leaf      []byte
 }
 
@@ -311,7 +318,8 @@ func newLiarFixture(t *testing.T) *liarFixture {
 	}
 	f.do(t, "key policy set paused --owner leaver", "key suspend held", "key suspend held-shared", "rotation pause paused --reason r",
 		"key rotate shared --wait published", "key rotate rolling", "key activate rolling --early --comment c", "key rotate rolling --wait published",
-		"consumer register app --owner me --contact me@example.test --key web --key rolling --out app.enrolment")
+		"consumer register app --owner me --contact me@example.test --key web --key rolling --out app.enrolment",
+		"consumer register probed --owner me --class observer --key corp --probe-as probe --probe-audience api --clients-only --out probed.enrolment")
 	for _, file := range []string{"a", "b"} {
 		f.do(t, fmt.Sprintf("cert issue --issuer corp --dns %s.corp.test --out %[1]s.pem --key-out %[1]s.key", file), "cert revoke "+file+".pem --reason certificateHold --yes")
 		f.serials = append(f.serials, fmt.Sprintf("%040x", parseLeaf(t, string(must(os.ReadFile(file+".pem"))(t))).SerialNumber))
@@ -321,6 +329,8 @@ func newLiarFixture(t *testing.T) *liarFixture {
 	seal := &command.ReportSeal{Node: f.nodes["n2"], ID: "0123456789abcdef", Key: "paused", By: "root", SealedAt: f.n1.service.Now()}
 	noError(t, must(f.n1.node.Propose(t.Context(), &command.Command{Body: seal, Header: command.Header{At: seal.SealedAt, Actor: "node:n2", Node: f.n1.id()}}))(t).Err())
 	f.do(t, "cluster set signed_changes=required --file rules.json", "principal add first --role admin", "principal add second --role admin")
+	_, enrolled := f.cli(t.Context(), "ops", "consumer enrol probed --enrolment probed.enrolment --probe-key --context-out probed.context --addr "+f.n1.config.Advertise.API)
+	f.enrolment = regexp.MustCompile(`\b[0-9a-f]{64}\b`).FindString(enrolled)
 	for _, p := range must(f.admin.Proposals(t.Context()))(t).Items {
 		f.proposals = append(f.proposals, p.ID)
 	}
