@@ -1,11 +1,15 @@
 package pki
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // AllowsClient explains why the profile would not give a requester a certificate with this common name
 // and these alternative names. It returns nil if it would.
 func (p *Profile) AllowsClient(r Requester, cn string, n Names) error {
-	if p.ForSSH() || p.Terms.CA != nil {
+	forClients := len(p.Terms.ExtendedUsage) == 0 || slices.Contains(p.Terms.ExtendedUsage, "clientAuth")
+	if !forClients || p.ForSSH() || p.Terms.CA != nil {
 		return fmt.Errorf("%w: profile %s does not issue client certificates", ErrOrder, p.Name)
 	}
 	if err := p.Allows(r, n); err != nil {
