@@ -53,6 +53,9 @@ func (s *Service) registerConsumer(ctx context.Context, req Request, r command.C
 		if err := mayEditConsumer(v, req.Caller, r.Keys); err != nil {
 			return nil, nil, err
 		}
+		if err := checkProbeOptionsFormat(v, &r); err != nil {
+			return nil, nil, err
+		}
 		body := &command.RegisterConsumer{Consumer: r, Enrolment: enrolment}
 		warnings = testIdentityWarnings(v, body, len(enrolment.Hash) > 0)
 		return body, nil, nil
@@ -92,6 +95,9 @@ func (s *Service) UpdateConsumerAndAccept(ctx context.Context, req Request, ifMa
 			return nil, nil, Refuse(state.PreconditionFailed, "chancery consumer show "+r.Name, "the consumer is at revision %d, yours was made from %d", c.Rev, ifMatch)
 		}
 		if err := mayEditConsumer(v, req.Caller, append(r.Keys[:len(r.Keys):len(r.Keys)], c.Keys...)); err != nil {
+			return nil, nil, err
+		}
+		if err := checkProbeOptionsFormat(v, &r); err != nil {
 			return nil, nil, err
 		}
 		body.Consumer = r // a later plan starts from the request again

@@ -28,27 +28,49 @@ func authorizeTestNames(v *state.View, caller Caller, body command.Body) ([]comm
 	t := grant.Identity
 	for _, id := range grant.Keys {
 		var err error
+		profile := clientProfile
 		switch k := v.Key(id); {
 		case k == nil:
 		case k.Purpose == lifecycle.ForCertificate:
-			err = ProfileOrBuiltin(v, clientProfile).AllowsClient(Requester(v, id, caller), t.Name, pki.Names{DNS: t.DNS, URIs: t.URIs})
+			err = ProfileOrBuiltin(v, profile).AllowsClient(Requester(v, id, caller), t.Name, pki.Names{DNS: t.DNS, URIs: t.URIs})
 			if err == nil {
 				err = v.Cluster().Settings.CheckNotReserved(append([]string{t.Name}, t.DNS...)...)
 			}
 		case k.Purpose == lifecycle.ForSSH:
-			err = ProfileOrBuiltin(v, lifecycle.ProfileSSHLogin).AllowsLogin(Requester(v, id, caller), t.Name)
+			profile = lifecycle.ProfileSSHLogin
+			err = ProfileOrBuiltin(v, profile).AllowsLogin(Requester(v, id, caller), t.Name)
 		}
 		if err != nil {
-			return nil, &Denied{fmt.Sprintf("the test identity of consumer %s requires that %s can request its certificate from %s: %v", grant.Consumer, caller.Principal, id, err)}
+			return nil, &Denied{fmt.Sprintf("the test identity of consumer %s requires that %s can request its certificate from %s: %v; "+
+				"choose a name that `chancery profile show %s` allows, or ask an admin to make this change", grant.Consumer, caller.Principal, id, err, profile)}
 		}
 	}
 	return v.TestGrantReads(body), nil
+}
+
+// checkProbeOptionsFormat names the options that need format 9, which the refusal of Apply does not.
+func checkProbeOptionsFormat(v *state.View, r *command.ConsumerRecord) error {
+	if r.TestIdentity == nil && !r.ClientsOnly && !r.NoProbe {
+		return nil
+	}
+	return requireFormat9(v, "--probe-as, --clients-only and --no-probe require")
+}
+
+func requireFormat9(v *state.View, whatRequires string) error {
+	if format := v.Cluster().Format; format < command.Format9 {
+		return Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format",
+			"%s format %d, and the cluster is at %d", whatRequires, command.Format9, format)
+	}
+	return nil
 }
 
 // checkProbeKey refuses a public key that the consumer's CAs would not certify. spki may be empty.
 func checkProbeKey(v *state.View, c *lifecycle.Consumer, spki []byte) error {
 	if len(spki) == 0 {
 		return nil
+	}
+	if err := requireFormat9(v, "--probe-key requires"); err != nil {
+		return err
 	}
 	public, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
@@ -82,11 +104,15 @@ func testIdentityWarnings(v *state.View, body command.Body, enrols bool) (warnin
 	}
 	var issuing []string
 	for _, id := range grant.Keys {
-		if k := v.Key(id); k == nil || !k.Purpose.HasTestIdentities() {
+		k := v.Key(id)
+		if k == nil || !k.Purpose.HasTestIdentities() {
 			continue
 		}
 		if is := v.Issuer(id); is == nil || len(is.ExtendedUsage) == 0 || slices.Contains(is.ExtendedUsage, "clientAuth") {
 			issuing = append(issuing, string(id))
+		}
+		if k.Purpose == lifecycle.ForToken && !k.Policy.AllowsCaller(grant.Consumer) {
+			warnings = append(warnings, fmt.Sprintf("the probe gets no JWTs of %s until you add %s to its allowed_callers", id, grant.Consumer))
 		}
 		if below := v.IssuersBelow(id); len(below) > 0 && !slices.ContainsFunc(below, func(k lifecycle.KeyID) bool { return slices.Contains(grant.Keys, k) }) {
 			warnings = append(warnings, fmt.Sprintf("the test identity gets no certificates from the CAs below %s: to test their revocations, add --key %s", id, below[0]))

@@ -19,6 +19,7 @@ func TestAdviseChangesOnlyTheRemedy(t *testing.T) {
 		got  Decision
 		want string
 	}{
+		{Advise(lead, ConsumerEdit, "tls"), "lead has none of the roles [admin operator] on key \"tls\": ask an admin or operator of that key to make this change"},
 		{Decide(lead, KeySign, "tls"), "lead has none of the roles [signer] on key \"tls\": an admin can grant one with `chancery principal grant lead --role ROLE:tls`"},
 		{Advise(lead, KeySign, "tls"), "lead has none of the roles [signer] on key \"tls\": an admin can grant one with `chancery principal grant lead --role signer:tls`"},
 		{Advise(lead, CertRevoke, "tls"), `lead has none of the roles [admin operator] on key "tls": ask an admin to revoke it, or log in as the principal or person that requested the certificate`},

@@ -164,6 +164,8 @@ func Advise(p *lifecycle.Principal, verb Verb, key lifecycle.KeyID) Decision {
 		switch roles := rules[verb].roles; {
 		case verb == CertRevoke: // a grant would cover the certificates of every other requester
 			return "ask an admin to revoke it, or log in as the principal or person that requested the certificate"
+		case verb == ConsumerEdit: // a grant on a common issuer could revoke every team's certificates
+			return "ask an admin or operator of that key to make this change"
 		case len(roles) == 1:
 			return grantHint(p, roles[0], key)
 		}

@@ -113,12 +113,12 @@ func testGrantDenial[C command.Body](r rows, p *lifecycle.Principal, c C) string
 		if k == nil || !k.Purpose.HasTestIdentities() {
 			continue
 		}
-		why := denial(p, permission.KeySign, id)
-		if why == "" && !k.Policy.AllowsCaller(p.Name) {
-			why = fmt.Sprintf("%s is not among the allowed_callers of %s", p.Name, id)
+		required := fmt.Sprintf("the test identity of consumer %s requires the permission to sign with %s", grant.Consumer, id)
+		if denial(p, permission.KeySign, id) != "" {
+			return fmt.Sprintf("%s: an admin can grant it with `chancery principal grant %s --role signer:%s`", required, p.Name, id)
 		}
-		if why != "" {
-			return fmt.Sprintf("the test identity of consumer %s requires the permission to sign with %s: %s", grant.Consumer, id, why)
+		if !k.Policy.AllowsCaller(p.Name) {
+			return fmt.Sprintf("%s, and %s is not among its allowed_callers: see `chancery key policy get %s`", required, p.Name, id)
 		}
 	}
 	return ""

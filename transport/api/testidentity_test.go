@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -11,13 +12,15 @@ import (
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
+func (n *node) createTokenKey(name string) {
+	n.ledger.Must(n.t, &command.CreateKey{Name: lifecycle.KeyID(name), Purpose: lifecycle.ForToken, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "test",
+		Policy: lifecycle.DefaultPolicy(lifecycle.ForToken, lifecycle.ES256), Instances: []command.Intent{{Node: n.ledger.NodeID(), CKAID: ledgertest.CKAID(name)}}})
+}
+
 func TestOlderClientKeepsTestIdentity(t *testing.T) {
 	n, path := start(t), wire.Path(wire.PathConsumer, "app")
-	node := n.ledger.NodeID()
-	for _, key := range []string{"web", "other"} {
-		n.ledger.Must(t, &command.CreateKey{Key: lifecycle.KeyID(key), Purpose: lifecycle.ForToken, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "test",
-			Policy: lifecycle.DefaultPolicy(lifecycle.ForToken, lifecycle.ES256), Instances: []command.Intent{{Node: node, CKAID: ledgertest.CKAID(key)}}})
-	}
+	n.createTokenKey("web")
+	n.createTokenKey("other")
 	older := wire.RegisterConsumer{Owner: "o", Keys: []string{"web"}}
 	record := translate.Consumer("app", &older)
 	read := compose.ReadDigest(&command.UpdateConsumer{Consumer: record})
@@ -41,4 +44,30 @@ func TestOlderClientKeepsTestIdentity(t *testing.T) {
 	if c := n.ledger.View().Consumer("app"); c.TestIdentity != nil || c.ClientsOnly {
 		t.Errorf("a current client stored %+v", c)
 	}
+}
+
+func TestProbeOptionsRequireFormat9(t *testing.T) {
+	n := startIn(t, command.Format8)
+	n.createTokenKey("web")
+	plain := wire.RegisterConsumer{Name: "app", Owner: "o", Keys: []string{"web"}}
+	registration := get[wire.ConsumerRegistration](t, n.ask("admin", "POST", wire.PathConsumers, plain))
+	check := func(e *wire.Error) {
+		t.Helper()
+		if !strings.Contains(e.Message, "--probe-") || !strings.Contains(e.Hint, "chancery cluster raise-format") {
+			t.Errorf("got %q with the hint %q", e.Message, e.Hint)
+		}
+	}
+
+	identity, clientsOnly, noProbe := plain, plain, plain
+	identity.TestIdentity = &wire.TestIdentity{Name: "probe", Audience: "api"}
+	clientsOnly.ClientsOnly = true
+	noProbe.NoProbe = true
+	revision := wire.ETag(n.ledger.View().Consumer("app").Rev)
+	for _, r := range []wire.RegisterConsumer{identity, clientsOnly, noProbe} {
+		check(refused(t, n.ask("admin", "PUT", wire.Path(wire.PathConsumer, "app"), r, "If-Match", revision), wire.FormatTooLow))
+		r.Name = "other"
+		check(refused(t, n.ask("admin", "POST", wire.PathConsumers, r), wire.FormatTooLow))
+	}
+	enrol := wire.Enrol{EnrolmentToken: registration.EnrolmentToken, ProbeKey: "AAAA"}
+	check(refused(t, n.ask("", "POST", wire.Path(wire.PathEnrolConsumer, "app"), enrol), wire.FormatTooLow))
 }
