@@ -72,7 +72,7 @@ var (
 		loginToken, consoleSession, tunnel, eventStream, renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate,
 		apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken,
 		nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate, sharedCACertificate, rekeyedCertificate,
-		personalCertificate, ssoSession, idToken, vaultLogin, estPassword, estCertificate,
+		personalCertificate, ssoSession, idToken, vaultLogin, estPassword, estCertificate, testToken, testCertificate,
 	}
 )
 
@@ -165,6 +165,31 @@ var apiToken = &derivedKind{name: "another principal's API token", route: "token
 var secondGenerationToken = &derivedKind{name: "an API token created with a derived token", route: "token.create", sources: credentials, derive: func(h *heldCredential) useFunc {
 	own := h.createTokenWith(h.client(h.survivor), h.name)
 	return h.useToken(h.createTokenWith(h.clientAs(h.survivor, own, nil), "prober"))
+}}
+
+// addTestIdentity registers a consumer of one key with the held credential.
+func (h *heldCredential) addTestIdentity(key string) probedConsumer {
+	h.cli("cluster", "set", "--file", h.writeFile("glass.json", fmt.Appendf(nil, `{"break_glass": ["admin", %q]}`, h.name)), bypassApproval)
+	c := h.registerProbed(h.client(h.survivor), h.newName("probed"), key)
+	h.cli("cluster", "set", "--file", h.writeFile("glass.json", []byte(`{"break_glass": ["admin"]}`)), bypassApproval)
+	return c
+}
+
+var testToken = &derivedKind{name: "the JWTs of a test identity", route: "consumer.test-tokens", sources: credentialsAndPeople, derive: func(h *heldCredential) useFunc {
+	c := h.addTestIdentity(tokenKey)
+	return func(n *node) error { return refusedWith(h.tryTestTokens(n, c), wire.Denied, wire.Unauthenticated) }
+}}
+
+var testCertificate = &derivedKind{name: "a certificate of a test identity", route: "consumer.register", sources: credentialsAndPeople, derive: func(h *heldCredential) useFunc {
+	c := h.addTestIdentity(sharedIssuer)
+	serial := h.awaitTestCertificate(c)
+	return func(*node) error {
+		valid, err := h.isTestCertificateValid(c, serial)
+		if err == nil && !valid {
+			return errRefused
+		}
+		return err
+	}
 }}
 
 var joinToken = &derivedKind{name: "a join token", route: "node.token", sources: credentialsAndPeople, singleUse: true, derive: func(h *heldCredential) useFunc {

@@ -28,8 +28,8 @@ type revocationCase struct {
 var (
 	sessions   = []*derivedKind{loginToken, vaultLogin, estPassword, consoleSession, tunnel, eventStream}
 	ownedByIt  = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate, estCertificate, hostCertificate, successorHostCertificate})
-	everything = slices.Concat(ownedByIt, []*derivedKind{apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken})
-	ofPerson   = []*derivedKind{idToken, vaultLogin, estPassword, ssoSession, consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate}
+	everything = slices.Concat(ownedByIt, []*derivedKind{apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken, testToken, testCertificate})
+	ofPerson   = []*derivedKind{idToken, vaultLogin, estPassword, ssoSession, consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate, testToken, testCertificate}
 	ofNode     = []*derivedKind{nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate}
 )
 
@@ -84,11 +84,10 @@ const checkedAtUse = "every signature and renewal checks the current row"
 var derivesNothing = map[string]string{
 	"auth.can-i": onlyData, "consumer.confirm": onlyData, "consumer.end-report": onlyData, "issuer.csr": onlyData, "key.verify": onlyData, "login.challenge": onlyData, "lookup": onlyData,
 	"node.reapply": onlyData, "node.remove-orphan": onlyData, "node.reprovision": onlyData,
-	"key.sign": expiresOrIsRevoked, "key.sign-batch": expiresOrIsRevoked, "key.jwt": expiresOrIsRevoked, "consumer.test-tokens": expiresOrIsRevoked,
-	"auth.renew":        "a client certificate grants nothing unless its key is registered",
-	"consumer.register": "it adds a principal, which the review of the log must find",
-	"consumer.change":   "it changes a principal, which the review of the log must find",
-	"consumer.enrol":    "its token ends with the consumer's principal",
+	"key.sign": expiresOrIsRevoked, "key.sign-batch": expiresOrIsRevoked, "key.jwt": expiresOrIsRevoked,
+	"auth.renew":      "a client certificate grants nothing unless its key is registered",
+	"consumer.change": "it changes a principal, which the review of the log must find",
+	"consumer.enrol":  "its token ends with the consumer's principal",
 }
 
 const (

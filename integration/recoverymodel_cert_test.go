@@ -36,6 +36,7 @@ const (
 	importedIssuer    = "imported"
 	sshCA             = "hosts"
 	controlKey        = "control"
+	tokenKey          = "tokens"
 )
 
 // certificateSubjects are also created after a fork, so that the recovered state lacks them.
@@ -85,6 +86,7 @@ func (m *recoveryModel) createAuthorities() {
 	create("issuer", "create", sharedIssuer, "--custody", "shared", "--no-escrow")
 	create("issuer", "create", distributedIssuer, "--parent", sharedIssuer+"-root")
 	create("key", "create", sshCA, "--purpose", "ssh")
+	create("key", "create", tokenKey, "--purpose", "token")
 	m.createKey(controlKey, "")
 	m.cli("issuer", "set", sharedIssuer, "--acme", "server")
 

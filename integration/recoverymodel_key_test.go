@@ -29,7 +29,7 @@ var trustSubjects = []func(*recoveryModel, *trustSubject){
 	rolledBackKeySubject, policySubject, sealSubject,
 	importedCRLSubject, parentCRLSubject, issuerTermsSubject, narrowedProfileSubject, droppedProfileSubject,
 	principalSubject, roleSubject, tokenSubject, stolenTokenSubject, removedProviderSubject, providerKeySubject,
-	enrollmentSubject, proposalSubject, approverSubject,
+	enrollmentSubject, testIdentitySubject, proposalSubject, approverSubject,
 	acmeKeySubject, acmeAuthorizationSubject, acmeSecretSubject,
 }
 
