@@ -20,6 +20,16 @@ check_boundaries() {
 	chancery issuer create pay-lab "${why[@]}" 2>&1 | grep 'warning: *each node signs its own CRL of pay-lab.*can lose 0 more'
 }
 
+check_verifier() {
+	# The page does not keep what enrol printed, so enrol again.
+	chancery consumer register pay-ledger --again --out again.enrolment 2>&1 | grep 'again.enrolment --context-out'
+	chancery consumer enrol pay-ledger --enrolment again.enrolment --context-out again.context 2>enrolled
+	eval "$(sed -n 's/.*until an admin runs: //p' enrolled)"
+	chancery consumer show pay-ledger | grep 'tokens for JWTs'
+	refused 'ask an admin or operator' chancery consumer register pay-edge --key company --probe-as chancery-probe --owner pay@example.com
+	chancery consumer retire pay-ledger --comment test
+}
+
 # The pages share a cluster without a kit, so a root in the cluster stands in for the offline one.
 use_online_root() {
 	unset CHANCERY_TOKEN_FILE
