@@ -172,34 +172,35 @@ func registerConsumer(s *cmdutil.Session) error {
 		return err
 	}
 	defer file.Close()
-	reg, err := register(s, c, r, change, opts)
+	reg, err := register(s, c, &r, change, opts)
 	if err == nil && reg.EnrolmentToken == "" && (r.Enrol || !change) && reg.Reached != "" && s.RequestID() == "" {
 		r.Enrol = true // the first answer was lost, and the enrolment token with it
-		reg, err = register(s, c, r, true, opts)
+		reg, err = register(s, c, &r, true, opts)
 	}
-	return registered(s, reg, err, file)
+	return registered(s, &r, reg, err, file)
 }
 
-// register registers a consumer, or changes one that is registered.
-func register(s *cmdutil.Session, c *client.Client, r wire.RegisterConsumer, change bool, opts []client.Option) (*wire.ConsumerRegistration, error) {
+// register registers a consumer, or changes one that is registered. It completes r with the settings that
+// the command line omits.
+func register(s *cmdutil.Session, c *client.Client, r *wire.RegisterConsumer, change bool, opts []client.Option) (*wire.ConsumerRegistration, error) {
 	if !change {
-		if err := setProbeOptions(s, &r, new(wire.ConsumerView)); err != nil {
+		if err := setProbeOptions(s, r, new(wire.ConsumerView)); err != nil {
 			return nil, err
 		}
-		return c.RegisterConsumer(s.Ctx, r, opts...)
+		return c.RegisterConsumer(s.Ctx, *r, opts...)
 	}
 	now, err := c.Consumer(s.Ctx, r.Name, client.Consistency(wire.Linearizable))
 	if err != nil {
 		return nil, err
 	}
-	keepRegistered(&r, now)
+	keepRegistered(r, now)
 	if !s.IsSet("ephemeral") {
 		r.Ephemeral = now.Ephemeral
 	}
-	if err := setProbeOptions(s, &r, now); err != nil {
+	if err := setProbeOptions(s, r, now); err != nil {
 		return nil, err
 	}
-	return c.ChangeConsumer(s.Ctx, r.Name, r, append(opts, client.IfMatch(now.Revision), client.BasedOn(now))...)
+	return c.ChangeConsumer(s.Ctx, r.Name, *r, append(opts, client.IfMatch(now.Revision), client.BasedOn(now))...)
 }
 
 // keepRegistered fills in the fields that the command line omits from the existing
@@ -216,7 +217,7 @@ func keepRegistered(r *wire.RegisterConsumer, now *wire.ConsumerView) {
 }
 
 // registered writes the enrolment token to its file. The token is shown only once.
-func registered(s *cmdutil.Session, reg *wire.ConsumerRegistration, err error, file *cmdutil.SecretFile) error {
+func registered(s *cmdutil.Session, r *wire.RegisterConsumer, reg *wire.ConsumerRegistration, err error, file *cmdutil.SecretFile) error {
 	if err != nil {
 		return err
 	}
@@ -227,10 +228,10 @@ func registered(s *cmdutil.Session, reg *wire.ConsumerRegistration, err error, f
 		if err := file.Write(reg.EnrolmentToken, "chancery consumer register "+s.Arg(0)+" --again --out FILE"); err != nil {
 			return err
 		}
-		s.Receiptf("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s%s", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), shell.Quote(out), enrolOutput(s, "TOKENFILE"))
+		s.Receiptf("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s%s", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), shell.Quote(out), enrolOutput(r, "TOKENFILE"))
 		return operation.FinishWith(s, func(op *wire.Operation) error {
 			v := operation.Result(s, op)
-			addEnrolment(s, v.Summary, reg, out)
+			addEnrolment(r, v.Summary, reg, out)
 			return s.Print(v)
 		}, &reg.Operation, nil, "")
 	}
@@ -238,33 +239,36 @@ func registered(s *cmdutil.Session, reg *wire.ConsumerRegistration, err error, f
 		return s.Print(output.View{Value: reg})
 	}
 	summary := operation.Result(s, &reg.Operation).Summary
-	addEnrolment(s, summary, reg, "")
+	addEnrolment(r, summary, reg, "")
 	s.Announce(summary)
 	if !s.ReplacesReceipts() {
 		s.Warn(reg.Warnings)
 	}
-	s.Receiptf("use this enrolment token once, before %s, on the verifier's machine: chancery consumer enrol %s%s", output.Time(reg.EnrolmentExpiresAt), s.Arg(0), enrolOutput(s, "TOKENFILE"))
+	s.Receiptf("use this enrolment token once, before %s, on the verifier's machine: chancery consumer enrol %s%s", output.Time(reg.EnrolmentExpiresAt), s.Arg(0), enrolOutput(r, "TOKENFILE"))
 	return s.WriteFile("-", []byte(reg.EnrolmentToken+"\n"), 0)
 }
 
 // addEnrolment explains how to use the enrolment token. file is empty if the token was printed.
-func addEnrolment(s *cmdutil.Session, summary *output.Summary, reg *wire.ConsumerRegistration, file string) {
-	name := s.Arg(0)
+func addEnrolment(r *wire.RegisterConsumer, summary *output.Summary, reg *wire.ConsumerRegistration, file string) {
+	name := r.Name
 	summary.AddSentence("The enrolment token works once, and expires " + output.Relative(reg.EnrolmentExpiresAt.Time()) + ".")
 	summary.AddField("Enrolment token", file)
 	command := "chancery consumer enrol " + name
 	if file != "" {
 		command += " --enrolment " + shell.Quote(file)
 	}
-	summary.ReplaceNext(output.Step{Label: "On its machine, run", Command: command + enrolOutput(s, name+".token")})
+	summary.ReplaceNext(output.Step{Label: "On its machine, run", Command: command + enrolOutput(r, name+".token")})
 }
 
 // enrolOutput returns the output flags to suggest for consumer enrol.
-func enrolOutput(s *cmdutil.Session, tokenFile string) string {
-	if s.String("probe-as") != "" {
-		return " --probe-key --context-out " + s.Arg(0) + ".context"
+func enrolOutput(r *wire.RegisterConsumer, tokenFile string) string {
+	switch {
+	case r.TestIdentity == nil:
+		return " --out " + tokenFile
+	case r.TestIdentity.Audience != "" && len(r.Keys) == 1: // a JWT key, whose probe needs no private key
+		return " --context-out " + r.Name + ".context"
 	}
-	return " --out " + tokenFile
+	return " --probe-key --context-out " + r.Name + ".context"
 }
 
 func newCmdConsumerList() *cmdutil.Command {

@@ -41,7 +41,7 @@ func registerWithJWT(s *cmdutil.Session, r wire.RegisterConsumer) error {
 		opts = append(opts, client.Plan())
 	}
 	r.NoToken = !s.Bool("replace")
-	reg, err := register(s, c, r, s.Bool("replace"), opts)
+	reg, err := register(s, c, &r, s.Bool("replace"), opts)
 	if err != nil {
 		return err
 	}
