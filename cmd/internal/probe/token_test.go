@@ -310,7 +310,8 @@ func TestTokensOutlastARestart(t *testing.T) {
 		check(t, cluster.round(t, p), c.want)
 	}
 	cluster.samples.TestIdentity = ""
-	if cluster.poll(t.Context(), p.tokens); file != nil {
+	cluster.poll(t.Context(), p.tokens)
+	if file != nil {
 		t.Error("the tokens outlast the test identity")
 	}
 }
@@ -493,7 +494,8 @@ func TestTokenRequests(t *testing.T) {
 		waitForToken("b2")
 
 		s.requests = 0
-		if s.wait(t.Context(), time.Hour+time.Minute); s.requests != 2*3 { // the two tokens are due at different times
+		s.wait(t.Context(), time.Hour+time.Minute)
+		if s.requests != 2*3 { // the two tokens are due at different times
 			t.Errorf("%d requests in an hour, although the old version no longer signs", s.requests)
 		}
 	})
@@ -513,4 +515,65 @@ func TestRefusedRequestsBackOff(t *testing.T) {
 			t.Errorf("%d requests in an hour", requests)
 		}
 	})
+}
+
+func TestEveryOfferOfATokenCounts(t *testing.T) {
+	for name, c := range map[string]struct {
+		accepts func(offer int) bool
+		want    string
+	}{
+		"one worker is stale": {func(offer int) bool { return offer == 5 }, "accepted"},
+		"expires during the last needed offer": {func(offer int) bool {
+			if offer == minTokenRejections {
+				time.Sleep(time.Hour)
+			}
+			return false
+		}, "controls"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, offers := simulateTokens(t, time.Hour, "old"), 0
+				s.replace("new")
+				s.ttl = 2 * time.Hour
+				s.config.Simulate = func(sample wire.Sample) (accepts, saysRevoked bool) {
+					if sample.VerifierKID != "old" {
+						return sample.Test, false
+					}
+					offers++
+					return c.accepts(offers), false
+				}
+				r := s.round(t, s.Prober)
+				check(t, r, c.want)
+				if len(r.Rejected) > 0 {
+					t.Errorf("got %+v", r)
+				}
+			})
+		})
+	}
+}
+
+func TestForgeryVoidsAcceptedTokens(t *testing.T) {
+	cluster := newTokenCluster("old")
+	service, p := serveTokens(t, cluster)
+	cluster.round(t, p)
+	service.set(func() { service.respond = func(http.ResponseWriter, string, tokenClaims) {} })
+	check(t, cluster.round(t, p), "a forged signature")
+	service.set(func() {
+		cluster.replace("new")
+		service.respond, service.knows = identical401s, "new"
+	})
+	check(t, cluster.round(t, p), "controls")
+}
+
+func TestEarlierRejectionDoesNotReplaceAnAcceptance(t *testing.T) {
+	cluster := newTokenCluster("old")
+	service, p := serveTokens(t, cluster)
+	cluster.poll(t.Context(), p.tokens)
+	service.set(func() {
+		cluster.replace("new")
+		service.respond, service.knows = explainsErrors, "new"
+	})
+	check(t, cluster.round(t, p), "tested")
+	service.set(func() { service.respond = identical401s })
+	check(t, cluster.round(t, p), "controls")
 }
