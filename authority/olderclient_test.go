@@ -35,7 +35,7 @@ func TestAddedFieldsAreDeclared(t *testing.T) {
 		{reflect.TypeFor[lifecycle.Settings](), addedSettings, 20},
 		{reflect.TypeFor[lifecycle.Policy](), addedPolicyFields, 23},
 		{reflect.TypeFor[lifecycle.ProfileTerms](), addedProfileFields, 34},
-		{reflect.TypeFor[command.ConsumerRecord](), addedConsumerFields, 7},
+		{reflect.TypeFor[command.ConsumerRecord](), addedConsumerFields, 12},
 		{reflect.TypeFor[command.PrincipalRecord](), nil, 15}, // see checkMayLiftSSOOnly and resolveRules
 		{reflect.TypeFor[command.AddIDP](), nil, 14},          // see Service.AddIDP
 		// A request changes only those of an issuer's settings that it contains, but replaces these two.
