@@ -103,6 +103,8 @@ func TestStateOfEndpoints(t *testing.T) {
 	crls := func(edits ...func(*row)) *row { return machine(lifecycle.CRLFiles, append(edits, list("k", 10))...) }
 	krl := func() *row { return keys(withKey, list("", 10)) }
 	good, bad := rejecting(ofKey), accepting(ofKey)
+	mixed, acceptsAndFails := good, failing
+	mixed.Accepted, acceptsAndFails.Accepted = causesOf(samples{otherKey}), causesOf(samples{otherKey})
 	const neverAccepted = "loaded: it rejected another revoked certificate"
 	for name, c := range map[string]struct {
 		revoked Revocation
@@ -129,6 +131,8 @@ func TestStateOfEndpoints(t *testing.T) {
 		"forgery, then fixed":         {jwt, keys(), alone(forging, good), "tested"},
 		"forgery after accepting":     {jwt, keys(), alone(bad, forging), "trusts"},
 		"accepts another key":         {jwt, keys(), alone(good, accepting(otherKey)), "silent"},
+		"mixed, then restarts":        {jwt, keys(), alone(mixed, failing), "tested"},
+		"accepts another, then fails": {jwt, keys(), alone(good, acceptsAndFails), "silent"},
 		"continues a released record": {jwt, keys(rejects(ofKey)), alone(failing), "tested"},
 
 		"own revocation":         {cert, crls(), alone(rejecting(same)), "tested"},

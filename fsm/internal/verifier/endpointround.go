@@ -133,6 +133,9 @@ func (m EndpointMerge) update(e *lifecycle.ProbedEndpoint, observed EndpointRoun
 	result := cmp.Or(Merge(e.Result, &round, m.Now), new(lifecycle.ProbeResult))
 	if !round.isConclusive() {
 		result.RefusedKeys = e.Result.RefusedKeys
+		if len(round.Accepted) == 0 { // the acceptances on record are no newer than these rejections
+			result.Rejected = e.Result.Rejected
+		}
 	}
 	result.Rejected = limitRejections(result.Rejected)
 	e.Result = *result

@@ -69,7 +69,7 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 		return silent("its probe is inconclusive: " + probe.Inconclusive)
 	case probe.Inconclusive != "" && files.State == lifecycle.VerifierLoaded:
 		return loaded("its probe is inconclusive: " + probe.Inconclusive)
-	case r.Untestable != "":
+	case !r.isTestable(row.Consumer):
 		return files
 	case files.State == lifecycle.VerifierLoaded:
 		return loaded(whyUnproven(e))
@@ -93,10 +93,14 @@ func whyUnproven(e *lifecycle.ProbedEndpoint) string {
 	return "its probe has not tested this revocation yet, so the service may still accept it"
 }
 
+func (r *Revocation) isTestable(consumer string) bool {
+	return r.Untestable == "" || (r.Untestable == AlsoForServers && r.ClientsOnly(consumer))
+}
+
 // ifTestable returns tested, unless the rejection of a client does not show that the service is safe.
 func (r *Revocation) ifTestable(tested Result, consumer string) Result {
 	switch {
-	case r.Untestable == "" || (r.Untestable == AlsoForServers && r.ClientsOnly(consumer)):
+	case r.isTestable(consumer):
 		return tested
 	case r.Untestable == AlsoForServers:
 		return loaded("it rejected the certificate as a client, but may accept it from a server; if it verifies only clients, " +
