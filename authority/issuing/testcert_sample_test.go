@@ -25,7 +25,7 @@ func TestProbesGetOnlyTheirOwnTestCertificates(t *testing.T) {
 		if err != nil || len(shared.Samples)+len(shared.Controls) > 0 {
 			t.Fatalf("%s: every consumer gets %+v, %v", stage, shared, err)
 		}
-		set, err := shared.WithTests(v, key, "app-0", nil, v.Clock())
+		set, err := shared.WithTests(v, key, "app-0", nil, nil, v.Clock())
 		if err != nil {
 			t.Fatal(err)
 		}

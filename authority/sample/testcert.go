@@ -10,15 +10,16 @@ import (
 
 // WithTests returns a set that also has a consumer's own test certificates. Their controls come first,
 // because the service is meant to admit that name, and they replace those that only represent a CA key.
-func (s *Set) WithTests(v *state.View, key *lifecycle.Key, consumer string, subjectKeys [][]byte, now lifecycle.Instant) (*Set, error) {
+func (s *Set) WithTests(v *state.View, key *lifecycle.Key, consumer string, machines []*lifecycle.Confirmation, subjectKeys [][]byte, now lifecycle.Instant) (*Set, error) {
 	series := v.TestSeriesOf(key.ID, consumer)
 	if len(series) == 0 {
 		return s, nil
 	}
 	search, set := newSearch(v, key, subjectKeys, now), new(Set)
+	accepted := s.missingAccepted(machines, now)
 	for _, ca := range search.cas {
 		if n := slices.IndexFunc(series, func(s *lifecycle.TestSeries) bool { return s.KID == ca.kid }); n >= 0 {
-			search.addTests(set, ca, series[n])
+			search.addTests(set, ca, series[n], accepted)
 		}
 	}
 	for n := range set.Samples {
@@ -36,8 +37,9 @@ func (s *Set) WithTests(v *state.View, key *lifecycle.Key, consumer string, subj
 	return set, search.err
 }
 
-// addTests adds what a probe may see of a series. It never adds an unused spare.
-func (s *search) addTests(set *Set, ca *caKey, series *lifecycle.TestSeries) {
+// addTests adds what a probe may see of a series. It never adds an unused spare. An earlier spare
+// that a machine has accepted is offered again, because the machine may have missed all later tests.
+func (s *search) addTests(set *Set, ca *caKey, series *lifecycle.TestSeries, accepted []lifecycle.Serial) {
 	var control, offered, completed *lifecycle.TestCertificate
 	for n := range series.Certificates {
 		c := &series.Certificates[n]
@@ -56,6 +58,11 @@ func (s *search) addTests(set *Set, ca *caKey, series *lifecycle.TestSeries) {
 		set.Samples = s.appendTest(set.Samples, ca, control)
 	case ca.trusted:
 		set.Samples = s.appendTest(set.Samples, ca, completed)
+		for _, serial := range accepted {
+			if c := series.Find(serial); c != nil && c != completed && c.Completed && c.NotAfter >= s.now.Add(minValidity) {
+				set.Samples = s.appendTest(set.Samples, ca, c)
+			}
+		}
 		set.Controls = s.appendTest(set.Controls, ca, control)
 		set.Controls = s.appendTest(set.Controls, ca, offered)
 	}

@@ -48,7 +48,7 @@ func (c *call) samples() (any, error) {
 	if set, err = set.WithAccepted(v, key, machines, subjectKeys, c.now()); err != nil {
 		return nil, err
 	}
-	if set, err = set.WithTests(v, key, con.Name, subjectKeys, c.now()); err != nil {
+	if set, err = set.WithTests(v, key, con.Name, machines, subjectKeys, c.now()); err != nil {
 		return nil, err
 	}
 	testIdentity := ""
