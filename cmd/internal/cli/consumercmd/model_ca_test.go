@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -21,9 +22,9 @@ type caSubject struct {
 }
 
 func newCASubject(t *testing.T, w *world) subject {
-	s := &caSubject{world: w, pki: pkitest.NewPKI(t, 2)}
+	s := &caSubject{world: w, pki: pkitest.NewPKIWithFormat(t, w.format, 2)}
 	w.modelCluster = newModelCluster(t, s.pki.Ledger)
-	w.follower = w.register(pkitest.CorpName)
+	w.follower = w.register(pkitest.CorpName, w.setup)
 	for n, ca := range s.pki.Corp {
 		serial, _ := lifecycle.SerialOf(ca.Cert.SerialNumber.Bytes())
 		c := &credential{id: serial.String(), name: fmt.Sprint("ca", n)}
@@ -67,6 +68,7 @@ func (s *caSubject) operate() {
 		c := s.issue(ca, pick(s.world, []string{"web", "api", "job"}), s.oneIn(6))
 		s.revocable = append(s.revocable, c)
 		s.watched = append(s.watched, c)
+		s.serveClients()
 		if !s.oneIn(4) {
 			s.toggle(c)
 		}
@@ -103,19 +105,73 @@ func (s *caSubject) toggle(c *credential) {
 	// The reports on these are now about another revocation than the one that a probe has seen.
 	for _, other := range s.watched {
 		if other == c || (other.ca == c && !other.revoked) {
-			other.acceptedBy = nil
+			for _, l := range s.listeners {
+				delete(l.accepted, other)
+			}
 		}
 	}
 }
 
-func (s *caSubject) settle() {}
+// settle issues the missing test certificates, and lets the leader offer and revoke them.
+func (s *caSubject) settle() {
+	for s.testIdentity {
+		s.issueTestCertificates()
+		body := issuing.NextTestCommand(s.log.View(), s.log.Clock().At())
+		if body == nil {
+			return
+		}
+		s.logf("%s", body.Kind())
+		cmd := s.log.Command(body)
+		cmd.Header.Actor = "system"
+		if err := must(s.log.Propose(s.t.Context(), cmd)).Err(); err != nil {
+			s.broken("planner", "%s: %v", body.Kind(), err)
+		}
+		if revocation, ok := body.(*command.RevokeTestCertificates); ok {
+			for _, serial := range revocation.Serials {
+				c := s.credentials[serial.String()]
+				c.revoked, c.revokedAt = true, time.Now()
+			}
+		}
+	}
+}
 
-func (s *caSubject) download(files *contents) map[*credential]bool {
+func (s *caSubject) issueTestCertificates() {
+	for n, node := range s.pki.Nodes {
+		for _, use := range issuing.MissingTestCertificates(s.log.View(), node, modelConsumer, s.log.Clock().At()) {
+			id := s.pki.IssueTest(n, modelConsumer, modelIdentity, use).String()
+			s.credentials[id] = &credential{id: id, name: "test certificate " + id, ca: s.cas[n], test: true}
+		}
+	}
+}
+
+func (s *caSubject) finishRotation() {}
+
+// leak compromises a new certificate of each CA key. Their tests also cover all earlier revocations.
+func (s *caSubject) leak() (testable []*credential) {
+	s.settle()
+	for n, ca := range s.cas {
+		if ca.revoked {
+			continue
+		}
+		c := s.issue(n, "victim", s.clientsOnly)
+		s.watched = append(s.watched, c)
+		s.serveClients()
+		s.logf("%s leaks", c.name)
+		s.pki.Revoke(must(lifecycle.ParseSerial(c.id)), lifecycle.KeyCompromise)
+		c.revoked, c.revokedAt, c.leakedAt = true, time.Now(), time.Now()
+	}
+	return slices.DeleteFunc(slices.Clone(s.watched), func(c *credential) bool { return !c.isRevoked() || (c.server && !s.clientsOnly) })
+}
+
+func (s *caSubject) describeFiles(files *contents) {
 	files.crls = &wire.LoadedCRLs{Roots: []string{s.pki.Root.KID}}
 	for _, ca := range slices.Concat([]*pkitest.CA{s.pki.Root}, s.pki.Corp) {
 		files.crls.CRLs = append(files.crls.CRLs, wire.LoadedCRL{KID: ca.KID, Number: s.pki.CurrentCRL(ca)})
 	}
 	files.lists = fmt.Sprint(*files.crls)
+}
+
+func (s *caSubject) published() map[*credential]bool {
 	listed := map[*credential]bool{}
 	for _, c := range s.credentials {
 		if c.revoked {

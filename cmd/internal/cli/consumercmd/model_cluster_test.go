@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,6 +28,7 @@ import (
 
 const (
 	modelConsumer = "shop"
+	modelIdentity = "probe"
 	adminToken    = "chy_admin"
 )
 
@@ -46,6 +48,8 @@ type modelCluster struct {
 	store  memoryStore
 	signer *signing.Signer
 	api    http.Handler
+
+	clockMu sync.Mutex // keeps two requests from both advancing the clock
 }
 
 func newModelCluster(t *testing.T, log *ledgertest.Ledger) *modelCluster {
@@ -54,18 +58,31 @@ func newModelCluster(t *testing.T, log *ledgertest.Ledger) *modelCluster {
 	c.signer = signing.New(signing.Config{Ledger: log, Lease: log, Store: c.store, Audit: noJournal{}, Clock: now, Elapsed: func() time.Duration { return 0 }})
 	service := authority.New(authority.Config{Ledger: log, Audit: noJournal{}, Clock: now, Logger: quiet})
 	consumers := consumer.New(consumer.Config{Ledger: log, Signer: c.signer, Audit: noJournal{}, Verifier: service.Verifier(), Clock: now, Log: quiet})
-	c.api = api.New(api.Config{Node: "n1", Service: service, Signer: c.signer, Consumers: consumers, Clock: now, Logger: quiet}).Handler()
+	c.api = api.New(api.Config{Node: "n1", Service: service, Signer: c.signer, Consumers: consumers,
+		TestTokens: &signing.TestTokenCollector{Signer: c.signer}, Clock: now, Logger: quiet}).Handler()
 	return c
 }
 
 // register adds a required consumer of a key, and returns what its agent needs.
-func (c *modelCluster) register(key lifecycle.KeyID) *client.Follower {
+func (c *modelCluster) register(key lifecycle.KeyID, s setup) *client.Follower {
 	tomorrow := c.log.Clock().At().Add(lifecycle.Day)
-	c.log.Must(c.t, &command.RegisterConsumer{
-		Consumer:  command.ConsumerRecord{Name: modelConsumer, Owner: "o", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{key}, Lifetime: lifecycle.Day},
-		Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: tomorrow}})
-	hash := authority.HashToken("chy_shop")
-	c.log.Must(c.t, &command.AddToken{ID: "token-shop", Principal: modelConsumer, Hash: hash[:], ExpiresAt: tomorrow})
+	record := command.ConsumerRecord{Name: modelConsumer, Owner: "o", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{key},
+		Lifetime: lifecycle.Day, ClientsOnly: s.clientsOnly}
+	if s.testIdentity {
+		record.TestIdentity = &command.TestIdentity{Name: modelIdentity}
+		if key == jwtKey {
+			record.TestIdentity.Audience = modelAudience
+		}
+	}
+	c.log.Must(c.t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "owner", Kind: lifecycle.Service,
+		Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}, {Role: lifecycle.Signer, Keys: "*"}}}})
+	enrolment, hash := make([]byte, 32), authority.HashToken("chy_shop")
+	registration := c.log.Command(&command.RegisterConsumer{Consumer: record, Enrolment: command.Enrolment{Hash: enrolment, ExpiresAt: tomorrow}})
+	registration.Header.Actor = "owner"
+	if err := must(c.log.Propose(c.t.Context(), registration)).Err(); err != nil {
+		c.t.Fatal(err)
+	}
+	c.log.Must(c.t, &command.EnrolConsumer{Consumer: modelConsumer, Spent: enrolment, TokenID: "token-shop", TokenHash: hash[:], ExpiresAt: tomorrow})
 	adminHash := authority.HashToken(adminToken)
 	c.log.Must(c.t, &command.AddToken{ID: "token-admin", Principal: ledgertest.Admin, Hash: adminHash[:], ExpiresAt: tomorrow})
 	server := &httptest.Server{Listener: memnet.Listen(), Config: &http.Server{Handler: http.HandlerFunc(c.serve)}}
@@ -77,6 +94,7 @@ func (c *modelCluster) register(key lifecycle.KeyID) *client.Follower {
 }
 
 func (c *modelCluster) serve(w http.ResponseWriter, r *http.Request) {
+	c.pass(0) // a paced round takes minutes
 	r.Header.Set("Authorization", "Bearer chy_shop")
 	c.api.ServeHTTP(w, r)
 }
@@ -104,6 +122,8 @@ func getAsAdmin[T any](c *modelCluster, path string) (response T) {
 // pass advances the clock of the synctest bubble, and moves that of the cluster to it.
 func (c *modelCluster) pass(d time.Duration) {
 	time.Sleep(d)
+	c.clockMu.Lock()
+	defer c.clockMu.Unlock()
 	c.log.Pass(c.t, time.Since(c.log.Clock().Now()))
 }
 

@@ -24,23 +24,27 @@ const jwtKey = "sessions"
 type jwtSubject struct {
 	*world
 	active, next *credential
+	isEmpty      bool        // a node has yet to generate the key pair that replaces all others
 	unsampled    *credential // a node has yet to sign its sample
 }
 
 func newJWTSubject(t *testing.T, w *world) subject {
 	log := ledgertest.New(t)
-	ledgertest.GenesisIn(t, log, command.MaxFormat, "n1")
+	ledgertest.GenesisIn(t, log, w.format, "n1")
 	w.modelCluster = newModelCluster(t, log)
 	s := &jwtSubject{world: w}
 	policy := lifecycle.DefaultPolicy(lifecycle.ForToken, lifecycle.ES256)
 	policy.Lead, policy.JWKSMaxAge = pick(w, []lifecycle.Milliseconds{10 * lifecycle.Second, 3 * lifecycle.Minute}), lifecycle.Second
 	policy.MaxTTL, policy.VerifyWindow = lifecycle.Minute, 2*lifecycle.Minute
+	if w.testIdentity { // a JWT must outlast the cache of a correct service
+		policy.MaxTTL, policy.VerifyWindow = 30*lifecycle.Minute, 31*lifecycle.Minute
+	}
 	log.Must(t, &command.CreateKey{Name: jwtKey, Purpose: lifecycle.ForToken, Alg: lifecycle.ES256, Custody: lifecycle.Distributed,
 		Owner: "o", Reason: "r", Policy: policy, Instances: s.intents()})
 	s.active = s.bind()
 	log.Must(t, &command.ActivateVersion{Key: jwtKey, Version: 1})
 	s.signSample()
-	w.follower = w.register(jwtKey)
+	w.follower = w.register(jwtKey, w.setup)
 	return s
 }
 
@@ -59,7 +63,7 @@ func (s *jwtSubject) bind() *credential {
 	key, version := pkitest.Key(s.t), uint64(len(s.watched)+1)
 	spki := must(x509.MarshalPKIXPublicKey(key.Public()))
 	s.store.keys[string(spki)] = key
-	c := &credential{id: must(publish.Thumbprint(spki)), name: fmt.Sprint("version ", version), version: version}
+	c := &credential{id: must(publish.Thumbprint(spki)), name: fmt.Sprint("version ", version), version: version, public: &key.PublicKey}
 	i := s.log.View().Instance(jwtKey, version, s.log.NodeID())
 	s.log.Must(s.t, &command.BindInstance{Key: jwtKey, Version: version, Node: i.Node, CKAID: i.CKAID, SPKI: spki, KID: c.id, Driver: hsm.DriverSoft})
 	s.credentials[c.id] = c
@@ -79,16 +83,11 @@ func (s *jwtSubject) signSample() {
 func (s *jwtSubject) operate() {
 	version := uint64(len(s.watched) + 1)
 	switch n := s.random.IntN(8); {
-	case n == 0:
-		s.logf("replace all versions with %d", version)
-		s.log.Must(s.t, &command.Replace{Key: jwtKey, Version: version, Reason: lifecycle.KeyCompromise, Instances: s.intents()})
-		for _, c := range s.watched {
-			if !c.revoked {
-				c.revoked, c.revokedAt = true, time.Now()
-				c.leakedAt = c.revokedAt
-			}
+	case n == 0 || (n == 7 && !s.released):
+		s.replace()
+		if s.released || s.oneIn(2) { // otherwise the agent can be faster
+			s.bindReplacement()
 		}
-		s.active, s.next = s.bind(), nil
 	case n < 4 && s.next == nil:
 		s.logf("rotate to version %d", version)
 		s.log.Must(s.t, &command.PrepareVersion{Key: jwtKey, Version: version, Instances: s.intents()})
@@ -100,7 +99,46 @@ func (s *jwtSubject) operate() {
 	}
 }
 
+// replace revokes these versions, or all if there is none.
+func (s *jwtSubject) replace(only ...uint64) {
+	version := uint64(len(s.watched) + 1)
+	s.logf("replace the versions %v with %d", only, version)
+	s.log.Must(s.t, &command.Replace{Key: jwtKey, Version: version, Versions: only, Reason: lifecycle.KeyCompromise, Instances: s.intents()})
+	for _, c := range s.watched {
+		if !c.revoked && (len(only) == 0 || slices.Contains(only, c.version)) {
+			c.revoked, c.revokedAt = true, time.Now()
+			c.leakedAt = c.revokedAt
+		}
+	}
+	s.next, s.isEmpty = nil, true
+}
+
+func (s *jwtSubject) bindReplacement() {
+	if s.isEmpty {
+		s.active, s.isEmpty = s.bind(), false
+	}
+}
+
+func (s *jwtSubject) leak() []*credential {
+	s.runAgent()
+	leaked := s.active
+	s.serveClients()
+	if s.identical401s { // nothing can test such a service for an earlier version, whose JWTs have expired
+		s.replace(leaked.version)
+	} else {
+		s.replace()
+	}
+	return []*credential{leaked}
+}
+
+func (s *jwtSubject) finishRotation() {
+	if !s.runUntil(s.patience(), func() bool { return s.next == nil }) {
+		s.broken("rotation-proceeds", "a correct service keeps %s from being activated", s.next.name)
+	}
+}
+
 func (s *jwtSubject) settle() {
+	s.bindReplacement()
 	s.signSample()
 	now := s.log.Clock().At()
 	for _, step := range rotation.Plan(s.log.View(), now, newCKAID) {
@@ -122,16 +160,26 @@ func (s *jwtSubject) settle() {
 // checkActivation requires that the rotation does not break the service as the agent last knew it.
 func (s *jwtSubject) checkActivation() {
 	s.seen["activation"]++
-	if known := s.reported; known != nil && known.accepts(s.active) && !known.accepts(s.next) {
-		s.broken("rotation", "%s is active, and the probed service refuses it", s.next.name)
+	for _, l := range s.listeners {
+		// A service that caches gets a new key when it first sees its kid.
+		known, now := l.reported, time.Now()
+		if known != nil && known.behavior == caches {
+			known = known.reload(s.published())
+		}
+		if known != nil && known.acceptsAt(s.active, now) && !known.acceptsAt(s.next, now) {
+			s.broken("rotation", "%s is active, and %s refuses it", s.next.name, l.url)
+		}
 	}
 }
 
-func (s *jwtSubject) download(files *contents) map[*credential]bool {
+func (s *jwtSubject) describeFiles(files *contents) {
 	set := must(publish.Set(s.log.View(), jwtKey))
 	files.jwks, files.trustSet.digest = set.JWKS, set.Digest
+}
+
+func (s *jwtSubject) published() map[*credential]bool {
 	keys := map[*credential]bool{}
-	for _, i := range set.Instances {
+	for _, i := range must(publish.Set(s.log.View(), jwtKey)).Instances {
 		keys[s.credentials[i.KID]] = true
 	}
 	return keys

@@ -1,6 +1,7 @@
 package consumercmd
 
 import (
+	"crypto/ecdsa"
 	"maps"
 	"strings"
 	"time"
@@ -10,17 +11,16 @@ import (
 type credential struct {
 	id      string // a kid or a serial number
 	name    string
-	version uint64      // of a key pair
-	ca      *credential // of a certificate
+	version uint64           // of a key pair
+	public  *ecdsa.PublicKey // of a key pair
+	ca      *credential      // of a certificate
 	server  bool
+	test    bool // the cluster has issued it for the test identity
 
 	revoked, held bool
 	revokedAt     time.Time
 	leakedAt      time.Time // when it was reported as compromised
 	withdrawn     bool
-
-	// acceptedBy is the service if it accepted the credential at its last probe, while that was revoked.
-	acceptedBy *service
 }
 
 func (c *credential) isRevoked() bool { return c.revoked || (c.ca != nil && c.ca.revoked) }
@@ -50,13 +50,23 @@ const (
 	filtersNames      behavior = "filters names, and ignores CRLs"
 	filtersAndChecks  behavior = "filters names, and checks CRLs"
 	rejectsEverything behavior = "rejects everything"
+	acceptsForgeries  behavior = "accepts forgeries"
+	// Such a service asks the cluster about each certificate or kid that it has not cached as valid.
+	caches behavior = "caches each status or key"
+)
+
+const (
+	shortCache = 4 * time.Minute
+	longCache  = 90 * time.Minute
 )
 
 // A service is the true state of a verifier. It is never modified, and shares no code with the product.
 type service struct {
-	behavior    behavior
-	saysRevoked bool
-	loaded      map[*credential]bool // trusted key pairs, or the entries of its CRLs
+	behavior behavior
+	loaded   map[*credential]bool // trusted key pairs, or the entries of its CRLs
+
+	cacheFor time.Duration
+	cached   map[*credential]time.Time // until when it takes each for valid
 }
 
 // reload returns the service after the agent has written its files.
@@ -78,15 +88,32 @@ func (s service) reload(files map[*credential]bool) *service {
 
 func (s *service) lists(c *credential) bool { return c.ca != nil && (s.loaded[c] || s.loaded[c.ca]) }
 
-func (s *service) accepts(c *credential) bool {
+func (s *service) isCached(c *credential, at time.Time) bool { return at.Before(s.cached[c]) }
+
+// afterUse returns the service after a client has presented a credential.
+func (s *service) afterUse(c *credential) *service {
+	now := time.Now()
+	if s.behavior != caches || s.isCached(c, now) || !s.acceptsAt(c, now) {
+		return s
+	}
+	next := *s
+	next.cached = map[*credential]time.Time{}
+	maps.Copy(next.cached, s.cached)
+	next.cached[c] = now.Add(s.cacheFor)
+	return &next
+}
+
+func (s *service) acceptsAt(c *credential, at time.Time) bool {
 	filters := s.behavior == filtersNames || s.behavior == filtersAndChecks
 	switch {
 	case s.behavior == rejectsEverything:
 		return false
+	case s.behavior == acceptsForgeries:
+		return true
 	case c.ca == nil:
-		return s.loaded[c]
+		return s.loaded[c] || s.isCached(c, at)
 	case filters && strings.HasPrefix(c.name, "job"):
 		return false
 	}
-	return !s.lists(c)
+	return !s.lists(c) || (s.isCached(c, at) && !s.loaded[c.ca]) // it checks the CA each time
 }

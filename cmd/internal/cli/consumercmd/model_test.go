@@ -10,26 +10,33 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/cryptotest"
 	"testing/synctest"
 	"time"
 
-	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/client"
-	"github.com/chancery-project/chancery/cmd/internal/probe"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 const (
-	fixedSeeds = 200
+	fixedSeeds = 100
 	shortSeeds = 20
 	modelSteps = 12
+
+	restartTime     = 8 * time.Second
+	endpointsFormat = command.Format9
 )
 
-var verifierSeeds = flag.Int("verifier-seeds", 0, "run `N` seeds (default 200, or 20 with -short outside CI)")
+var (
+	verifierSeeds     = flag.Int("verifier-seeds", 0, "run `N` seeds (default 100, or 20 with -short outside CI)")
+	verifierFirstSeed = flag.Uint64("verifier-first-seed", 0, "start with `SEED`")
+	verifierFormat    = flag.Uint64("verifier-format", command.MaxFormat, "use the state `FORMAT`; the rules of 8 are known to fail")
+)
 
 func seedCount() int {
 	switch {
@@ -42,20 +49,22 @@ func seedCount() int {
 }
 
 // TestVerifierModel runs random histories through the real probe rounds, schedule, reporter, SDK, API and
-// rotation planner, and compares every view with a simulated service whose behavior it knows. The files
-// and the probe's connections are stand-ins. To repeat one seed, use -run TestVerifierModel/^SEED$.
+// planners, and compares every view with a simulated service whose behavior it knows. The files and the TLS
+// handshakes are stand-ins. To repeat one seed, use -verifier-first-seed SEED -verifier-seeds 1.
 func TestVerifierModel(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small, and collected too often
 	seen, ran := map[string]int{}, 0
-	for seed := range uint64(seedCount()) {
+	for n := range uint64(seedCount()) {
+		seed := *verifierFirstSeed + n
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			ran++
-			playSeed(t, seed, seen)
+			playSeed(t, seed, setupOf(seed), seen)
 		})
 	}
 	t.Logf("checked: %v", seen)
 	for _, want := range []string{"trusts", "silent", "loaded", "tested", "activation", "withdrawn_key_accepted", "probe_failing",
-		"view of an accepted credential", "alert about a certificate"} {
+		"view of an accepted credential", "alert about a certificate", "download", "tested through an outage",
+		"certificate tested unaided", "key tested unaided"} {
 		if ran >= fixedSeeds && seen[want] == 0 {
 			t.Errorf("no history has reached %s", want)
 		}
@@ -65,16 +74,49 @@ func TestVerifierModel(t *testing.T) {
 // In these histories, a service accepts more certificates than one round offers, and then their CA is revoked.
 func TestVerifierModelAtTheSampleLimit(t *testing.T) {
 	for _, seed := range []uint64{7048, 8586} {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { playSeed(t, seed, map[string]int{}) })
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { playSeed(t, seed, releasedSetup, map[string]int{}) })
 	}
 }
 
-func playSeed(t *testing.T, seed uint64, seen map[string]int) {
+// A setup is what does not change during a history.
+type setup struct {
+	format uint64
+	// released selects the services and the rules of format 8, whose results must not change.
+	released bool
+
+	twoListeners   bool
+	restartsSlowly bool // at each reload
+	identical401s  bool
+	testIdentity   bool
+	clientsOnly    bool
+	inBackground   bool // the agent reports during a round, as it does without --once
+}
+
+var releasedSetup = setup{format: command.Format8, released: true}
+
+func setupOf(seed uint64) setup {
+	random := rand.New(rand.NewPCG(seed, 1))
+	oneIn := func(n int) bool { return random.IntN(n) == 0 }
+	if oneIn(8) {
+		return releasedSetup
+	}
+	s := setup{format: *verifierFormat, twoListeners: oneIn(3), restartsSlowly: oneIn(4), identical401s: oneIn(3) && seed%2 == 1,
+		testIdentity: oneIn(2), clientsOnly: oneIn(2) && seed%2 == 0, inBackground: !oneIn(4)}
+	if s.format < endpointsFormat {
+		s.testIdentity, s.clientsOnly = false, false
+	}
+	return s
+}
+
+// cannotTell reports whether the responses to a probe are the same for all keys.
+func (s setup) cannotTell() bool { return s.identical401s && !s.testIdentity }
+
+func playSeed(t *testing.T, seed uint64, s setup, seen map[string]int) {
 	slack := startSlack(t)
 	cryptotest.SetGlobalRandom(t, seed)
 	synctest.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Second) // lets the batchers' goroutines exit
-		newWorld(t, seed, slack, seen).play()
+		newWorld(t, seed, s, slack, seen).play()
 	})
 }
 
@@ -85,8 +127,14 @@ type subject interface {
 	operate()
 	// settle does the cluster's background work.
 	settle()
-	// download describes the current files for the agent, and returns them for the service.
-	download(*contents) map[*credential]bool
+	// published returns what a service would download now.
+	published() map[*credential]bool
+	// describeFiles describes that for the agent.
+	describeFiles(*contents)
+	// finishRotation requires that a correct service does not block a rotation.
+	finishRotation()
+	// leak reports a compromise. It returns the credentials for which a correct service must become tested.
+	leak() []*credential
 	// report returns the revocations that concern a credential.
 	report(*credential) []wire.KeyRevocation
 	// signers returns the keys whose reports an auditor reads.
@@ -95,41 +143,57 @@ type subject interface {
 
 type world struct {
 	*modelCluster
-	subject  subject
-	random   *rand.Rand
-	follower *client.Follower
-	agent    *agent
-	slack    slackServer
-	files    map[*credential]bool
-	service  *service
-	reported *service // as last probed; nil if the agent has run without a probe since
+	setup
+	subject      subject
+	verifiesJWTs bool
+	saysRevoked  bool
+	random       *rand.Rand
+	follower     *client.Follower
+	agent        *agent
+	woken        chan struct{} // a round has news for the reporter
+	isRepaired   bool
+	savedTokens  []byte
+	ranAt        time.Time // of the agent's last run
+	slack        slackServer
+	files        map[*credential]bool
 
 	credentials map[string]*credential // by id
 	watched     []*credential          // those whose reports are checked after each step
-	probed      []observation
 	history     []string
-	seen        map[string]int
+	reports     map[*credential]wire.Verifier
+	reportsAt   moment
+
+	mu        sync.Mutex // excludes the rounds of two listeners from each other
+	listeners []*listener
+	tokens    map[string]*parsedToken
+	faults    int    // how often a probe has seen a listener accept a forgery or something revoked
+	harm      string // what a probe has done to valid clients
+	seen      map[string]int
 }
 
-// An observation is the service as a probe has met it.
-type observation struct {
-	at      time.Time
-	service *service
-}
-
-func newWorld(t *testing.T, seed uint64, slack slackServer, seen map[string]int) *world {
+func newWorld(t *testing.T, seed uint64, s setup, slack slackServer, seen map[string]int) *world {
 	time.Sleep(time.Until(ledgertest.NewClock().Now()))
-	w := &world{random: rand.New(rand.NewPCG(seed, 0)), credentials: map[string]*credential{}, slack: slack, seen: seen}
-	if seed%2 == 0 {
-		w.subject = newCASubject(t, w)
-	} else {
+	w := &world{setup: s, verifiesJWTs: seed%2 == 1, random: rand.New(rand.NewPCG(seed, 0)), credentials: map[string]*credential{},
+		tokens: map[string]*parsedToken{}, woken: make(chan struct{}, 1), slack: slack, seen: seen}
+	w.logf("%+v", s)
+	urls := []string{"tls://127.0.0.1:1", "tls://127.0.0.1:2"}
+	if w.verifiesJWTs {
 		w.subject = newJWTSubject(t, w)
+		urls = []string{"http://127.0.0.1:1/", "http://127.0.0.1:2/"}
+	} else {
+		w.subject = newCASubject(t, w)
+	}
+	if !s.twoListeners {
+		urls = urls[:1]
+	}
+	for _, url := range urls {
+		w.listeners = append(w.listeners, &listener{world: w, url: url, service: &service{behavior: correct}, accepted: map[*credential]bool{}})
 	}
 	w.addWebhook()
-	w.service = &service{behavior: correct, saysRevoked: w.oneIn(3)}
+	w.saysRevoked = w.oneIn(3)
 	w.startAgent(true)
 	w.runAgent()
-	w.changeService(pick(w, w.subject.behaviors()))
+	w.changeAnyListener()
 	return w
 }
 
@@ -138,7 +202,7 @@ func pick[T any](w *world, list []T) T { return list[w.random.IntN(len(list))] }
 func (w *world) oneIn(n int) bool { return w.random.IntN(n) == 0 }
 
 func (w *world) logf(format string, args ...any) {
-	w.history = append(w.history, fmt.Sprintf(format, args...))
+	w.history = append(w.history, time.Now().UTC().Format("15:04:05 ")+fmt.Sprintf(format, args...))
 }
 
 func (w *world) broken(rule, format string, args ...any) {
@@ -148,40 +212,181 @@ func (w *world) broken(rule, format string, args ...any) {
 func (w *world) play() {
 	for range modelSteps {
 		w.pass(time.Minute)
-		switch w.random.IntN(12) {
-		case 0, 1:
-			w.changeService(pick(w, w.subject.behaviors()))
-		case 2:
+		w.serveClients()
+		switch n := w.random.IntN(12); {
+		case n < 2:
+			w.changeAnyListener()
+		case n == 2:
 			w.startAgent(!w.hasProbe() || w.oneIn(2))
-		case 3:
+		case n == 3:
 			w.runForAnHour()
+		case n == 4 && !w.released:
+			w.stopListener(pick(w, w.listeners))
 		default:
 			w.subject.operate()
+			w.updateCaches()
 		}
 		if !w.oneIn(3) {
 			w.runAgent()
 		}
-		w.subject.settle()
-		w.checkReports()
+		w.settle()
 		w.checkViews()
 	}
-	w.changeService(correct)
+	w.repair()
+	if w.released {
+		return
+	}
+	w.subject.finishRotation()
+	if w.testIdentity || (w.verifiesJWTs && !w.cannotTell()) {
+		w.requireTestedUnaided()
+	}
+}
+
+func (w *world) settle() {
+	w.subject.settle()
+	w.updateCaches()
+	w.checkReports()
+}
+
+// repair makes the service correct, and requires that every alarm ends.
+func (w *world) repair() {
+	w.isRepaired = true
+	for _, l := range w.listeners {
+		l.upAt = time.Time{}
+		if !w.released && w.oneIn(3) {
+			w.changeListener(l, caches, shortCache)
+		} else {
+			w.changeListener(l, correct, 0)
+		}
+	}
+	if w.cannotTell() && w.faults > 0 { // no round can be conclusive, so the manual's way out is to remove the probe once
+		w.startAgent(false)
+		w.runAgent()
+	}
 	if !w.hasProbe() {
 		w.startAgent(true)
 	}
 	w.runForAnHour()
 	w.runAgent() // for the accepted samples that did not fit into one round
+	if w.identical401s && w.anyListener(func(l *listener) bool { return l.hasAcceptedRevoked }) {
+		w.checkUnrefutedAcceptances()
+		return
+	}
+	// A service may have cached a test certificate.
+	w.runUntil(w.patience(), w.isCalm)
 	w.checkReports()
 	w.checkViews()
 	w.checkNoAlarm()
 	w.checkCalmViews()
 }
 
-func (w *world) changeService(b behavior) {
-	w.logf("the service %s", b)
-	next := *w.service
-	next.behavior = b
-	w.service = next.reload(w.files)
+func (w *world) isCalm() bool {
+	shown := w.showConsumer().Trust
+	return (shown == wire.TrustLoaded || shown == wire.TrustTested) && w.hasNotice("probe_failing") == w.cannotTell()
+}
+
+// patience returns how many runs of the agent, a minute apart, a correct service may need for a test.
+func (w *world) patience() int {
+	switch {
+	case w.released:
+		return 0
+	case w.anyListener(func(l *listener) bool { return l.service.behavior == caches }):
+		return 20
+	}
+	return 6
+}
+
+// runUntil lets only the agent and the cluster work, for at most so many runs.
+func (w *world) runUntil(runs int, done func() bool) bool {
+	for range runs {
+		if done() {
+			return true
+		}
+		w.settle()
+		w.runAgent()
+	}
+	return done()
+}
+
+// requireTestedUnaided requires that a correct service needs no command but the revocation.
+func (w *world) requireTestedUnaided() {
+	leaked := w.subject.leak()
+	w.updateCaches()
+	isUntested := func(c *credential) bool { return w.machine(c).State != lifecycle.VerifierTested }
+	if !w.runUntil(w.patience(), func() bool { return !slices.ContainsFunc(leaked, isUntested) }) {
+		c := leaked[slices.IndexFunc(leaked, isUntested)]
+		w.broken("unaided", "a correct service stays %s for %s: %s", w.machine(c).State, c.name, w.machine(c).Detail)
+	}
+	w.checkReports()
+	w.checkViews()
+	if w.verifiesJWTs {
+		w.seen["key tested unaided"]++
+	} else {
+		w.seen["certificate tested unaided"]++
+	}
+}
+
+func (w *world) changeAnyListener() {
+	if w.released {
+		w.changeListener(w.listeners[0], pick(w, w.subject.behaviors()), 0)
+		return
+	}
+	behaviors := append(w.subject.behaviors(), caches, caches, caches)
+	if w.verifiesJWTs {
+		behaviors = append(behaviors, acceptsForgeries)
+	}
+	w.changeListener(pick(w, w.listeners), pick(w, behaviors), pick(w, []time.Duration{shortCache, longCache}))
+}
+
+func (w *world) changeListener(l *listener, b behavior, cacheFor time.Duration) {
+	w.logf("%s %s; a cache would last %s", l.url, b, cacheFor)
+	l.service = service{behavior: b, loaded: l.service.loaded, cacheFor: cacheFor}.reload(w.files)
+	l.acceptedForgery = false
+	w.updateCaches()
+}
+
+// updateCaches tells the services that ask the cluster themselves what it would answer now.
+func (w *world) updateCaches() {
+	for _, l := range w.listeners {
+		if l.service.behavior == caches {
+			l.service = l.service.reload(w.subject.published())
+		}
+	}
+}
+
+// serveClients presents every credential, as its owner or a thief does.
+func (w *world) serveClients() {
+	for _, l := range w.listeners {
+		for _, c := range w.watched {
+			l.present(c)
+		}
+	}
+}
+
+// stopListener makes a listener refuse connections for some minutes, and restarts the agent, which then probes
+// it at once. That must change no result.
+func (w *world) stopListener(l *listener) {
+	w.runAgent()
+	var tested []*credential
+	w.eachReport(func(c *credential, m wire.Verifier) {
+		if m.State == lifecycle.VerifierTested && !w.anyListener(func(l *listener) bool { return l.accepts(c) }) {
+			tested = append(tested, c)
+		}
+	})
+	w.logf("%s stops", l.url)
+	l.upAt = time.Now().Add(pick(w, []time.Duration{2 * time.Minute, 8 * time.Minute}))
+	refused, answered, faults := l.refused, l.answered, w.faults
+	w.startAgent(true)
+	w.runAgent()
+	if l.refused > refused && l.answered == answered {
+		w.requireNotice("probe_failing")
+	}
+	for _, c := range tested {
+		w.seen["tested through an outage"]++
+		if m := w.machine(c); m.State != lifecycle.VerifierTested && w.faults == faults {
+			w.broken("outage", "a closed port has changed %s from tested to %s: %s", c.name, m.State, m.Detail)
+		}
+	}
 }
 
 func (w *world) hasProbe() bool { return w.agent.reporter.probes != nil }
@@ -189,147 +394,128 @@ func (w *world) hasProbe() bool { return w.agent.reporter.probes != nil }
 func (w *world) startAgent(withProbe bool) {
 	w.logf("the agent starts; probe: %t", withProbe)
 	w.agent = newAgent(w.follower, "", nil, 10*time.Second)
-	if withProbe {
-		w.agent.reporter.probes = newProbeSchedule(must(probe.New(w.t.Context(), probe.Config{URL: "tls://127.0.0.1:1", Log: quiet, Simulate: w.respond})))
+	if !withProbe {
+		return
 	}
-}
-
-func (w *world) respond(s wire.Sample) (accepts, saysRevoked bool) {
-	if now := (observation{time.Now(), w.service}); !slices.Contains(w.probed, now) {
-		w.probed = append(w.probed, now)
+	var probers []sampleProber
+	for _, l := range w.listeners {
+		probers = append(probers, l.prober())
 	}
-	w.reported = w.service
-	c := w.credentials[s.Serial]
-	if c == nil {
-		c = w.credentials[s.KID]
-	}
-	accepts = w.service.accepts(c)
-	c.acceptedBy = nil
-	if accepts && c.isRevoked() {
-		c.acceptedBy = w.service
-	}
-	rejectsCA := w.service.lists(c) && !w.service.loaded[c] && w.service.behavior != rejectsEverything
-	if rejectsCA {
-		for _, other := range w.credentials {
-			if other.ca == c.ca {
-				other.acceptedBy = nil // the probe has shown that the service rejects all certificates of the CA
+	w.agent.reporter.probes = newProbeSchedule(probers...)
+	w.agent.reporter.probes.tokens.Persist(w.savedTokens, func(data []byte) error {
+		w.savedTokens = data
+		return nil
+	})
+	if w.inBackground {
+		w.agent.reporter.probes.wakeReporter = func() {
+			select {
+			case w.woken <- struct{}{}:
+			default:
 			}
 		}
 	}
-	return accepts, w.service.saysRevoked && w.service.lists(c)
 }
 
 // runAgent installs the current files, and then probes and reports if the agent finds that due.
 func (w *world) runAgent() {
 	w.pass(time.Minute)
+	w.logf("the agent runs")
 	err := w.agent.files.update(w.t.Context(), func(c *contents) {
-		if files := w.subject.download(c); w.files == nil || !maps.Equal(files, w.files) {
+		w.subject.describeFiles(c)
+		if files := w.subject.published(); w.files == nil || !maps.Equal(files, w.files) {
 			w.files = files
-			w.service = w.service.reload(files)
+			w.reloadListeners()
 			w.agent.files.requireReload()
 		}
 	})
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	w.probeAndReport()
+	// The agent retries within seconds, but until the repair other events can come first.
+	isStarting := func(l *listener) bool { return time.Until(l.upAt) > 0 && time.Until(l.upAt) <= restartTime }
+	if w.anyListener(isStarting) && (w.isRepaired || w.oneIn(2)) {
+		w.pass(restartTime)
+		w.probeAndReport()
+	}
+	w.pass(0)
+	w.ranAt = time.Now()
+	if w.harm != "" {
+		w.broken("no-harm", "%s", w.harm)
+	}
+	if !w.hasProbe() {
+		for _, l := range w.listeners {
+			l.reported, l.acceptedForgery = nil, false
+		}
+	}
+}
+
+func (w *world) reloadListeners() {
+	for _, l := range w.listeners {
+		l.service = l.service.reload(w.files)
+		if upAt := time.Now().Add(restartTime); w.restartsSlowly && upAt.After(l.upAt) {
+			l.upAt = upAt
+			l.service = service{behavior: l.service.behavior, loaded: l.service.loaded, cacheFor: l.service.cacheFor}.reload(w.files)
+		}
+	}
+}
+
+func (w *world) probeAndReport() {
+	w.report()
+	for w.awaitRound() {
+		w.report()
+	}
+	if w.hasProbe() {
+		w.agent.reporter.probes.tokens.Wait()
+	}
+}
+
+func (w *world) report() {
 	result, err := w.agent.reporter.step(w.t.Context())
 	if err != nil {
 		w.broken("agent-reports", "%v", err)
 	}
-	if !w.hasProbe() {
-		w.reported = nil
-	}
-	w.logf("the agent runs")
 	if result != nil && result.Probe != nil {
 		w.logf("\t%s", describeProbe(result.Probe))
 	}
 }
 
+// awaitRound returns false once every round has ended, and the reporter has seen that.
+func (w *world) awaitRound() bool {
+	if !w.hasProbe() || !w.inBackground {
+		return false
+	}
+	p := w.agent.reporter.probes
+	p.mu.Lock()
+	running := slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.round != nil })
+	p.mu.Unlock()
+	if !running && len(w.woken) == 0 {
+		return false
+	}
+	<-w.woken
+	time.Sleep(100 * time.Millisecond) // longer than the pause between two reports
+	return true
+}
+
 // runForAnHour requires a probe, and notices that agree with the service.
 func (w *world) runForAnHour() {
 	w.logf("an hour passes")
-	before := len(w.probed)
+	var before []listener
+	for _, l := range w.listeners {
+		before = append(before, *l)
+	}
 	w.pass(time.Hour)
 	w.runAgent()
 	if !w.hasProbe() {
 		return
 	}
-	if len(w.probed) == before {
-		w.broken("hourly", "the service was not probed")
-	}
-	if slices.ContainsFunc(w.watched, func(c *credential) bool { return c.withdrawn && !c.revoked && w.service.accepts(c) }) {
-		w.requireNotice("withdrawn_key_accepted")
-	}
-	if w.service.behavior == rejectsEverything {
-		w.requireNotice("probe_failing")
-	}
-}
-
-func (w *world) hasNotice(code health.Code) bool {
-	notices := health.Cluster{View: w.log.View(), Now: w.log.Clock().At()}.ProbeNotices()
-	return slices.ContainsFunc(notices, func(f health.Finding) bool { return f.Code == code })
-}
-
-func (w *world) requireNotice(code health.Code) {
-	w.seen[string(code)]++
-	if !w.hasNotice(code) {
-		w.broken("notice", "status lacks %s", code)
-	}
-}
-
-// eachReport calls check with the machine's state for each revoked credential.
-func (w *world) eachReport(check func(*credential, wire.Verifier)) {
-	for _, c := range w.watched {
-		if !c.isRevoked() {
-			continue
+	for n, l := range w.listeners {
+		switch {
+		case l.refused > before[n].refused: // it was restarting
+		case l.answered == before[n].answered:
+			w.broken("hourly", "%s was not probed", l.url)
+		default:
+			w.checkNotices(l)
 		}
-		report := w.subject.report(c)
-		if len(report) != 1 || len(report[0].Verifiers) != 1 {
-			w.broken("listed", "the report on %s is %+v", c.name, report)
-		}
-		check(c, report[0].Verifiers[0])
-	}
-}
-
-func (w *world) checkReports() {
-	w.eachReport(func(c *credential, m wire.Verifier) {
-		w.seen[string(m.State)]++
-		if c.acceptedBy != nil && w.service.accepts(c) && m.State != lifecycle.VerifierTrusts {
-			w.broken("accepted-trusts", "the service accepted %s and still does, but is %s: %s", c.name, m.State, m.Detail)
-		}
-		if m.State == lifecycle.VerifierTested {
-			w.checkTested(c, m.TestedAt.Time())
-		} else if m.Detail == "" {
-			w.broken("reason", "the machine is %s for %s, without a reason", m.State, c.name)
-		}
-	})
-}
-
-// checkTested requires that a probe ran at the reported time, and met a service that rejected the credential.
-func (w *world) checkTested(c *credential, at time.Time) {
-	n := slices.IndexFunc(w.probed, func(o observation) bool { return o.at.Sub(at).Abs() < 10*time.Second })
-	switch {
-	case c.server:
-		w.broken("tested-server", "%s is tested, but no probe has offered it to a client", c.name)
-	case n < 0:
-		w.broken("tested-time", "%s was tested at %s, when no probe ran", c.name, at)
-	case at.Before(c.revokedSince().Add(-10 * time.Second)):
-		w.broken("tested-early", "%s was tested before its revocation", c.name)
-	case w.probed[n].service.accepts(c):
-		w.broken("tested-rejects", "%s is tested, but the service accepted it at that time", c.name)
-	case c.ca != nil && !w.probed[n].service.lists(c):
-		w.broken("tested-cause", "%s is tested, but the service refused it only for its name", c.name)
-	}
-}
-
-func (w *world) checkNoAlarm() {
-	w.eachReport(func(c *credential, m wire.Verifier) {
-		if m.State != lifecycle.VerifierLoaded && m.State != lifecycle.VerifierTested {
-			w.broken("no-alarm", "a correct service is %s for %s: %s", m.State, c.name, m.Detail)
-		}
-	})
-	shown := must(w.follower.Client.Consumer(w.t.Context(), modelConsumer))
-	if shown.Keys[0].FailedProbes > 0 || w.hasNotice("probe_failing") || w.hasNotice("withdrawn_key_accepted") {
-		w.broken("no-alarm", "a correct service has a failed probe or a notice: %+v", shown.Keys)
 	}
 }

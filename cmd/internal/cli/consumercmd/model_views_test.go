@@ -30,13 +30,14 @@ const leakGrace = 2 * time.Minute
 func (w *world) isKnownToAccept(c *credential) bool {
 	filesAccept := w.files[c] // a key pair that they contain
 	switch {
+	case c.test: // nobody can use it
+		return false
 	case c.ca != nil:
 		filesAccept = !w.files[c] && !w.files[c.ca]
 	case c.version == 0: // a CA is accepted only through its certificates
 		return false
 	}
-	seenAccepting := c.acceptedBy != nil && w.service.accepts(c)
-	return c.isRevoked() && (filesAccept || seenAccepting)
+	return c.isRevoked() && (filesAccept || w.isSeenAccepting(c))
 }
 
 func (w *world) showConsumer() wire.ConsumerView {
