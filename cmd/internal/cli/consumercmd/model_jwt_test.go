@@ -175,6 +175,7 @@ func (s *jwtSubject) checkActivation() {
 func (s *jwtSubject) describeFiles(files *contents) {
 	set := must(publish.Set(s.log.View(), jwtKey))
 	files.jwks, files.trustSet.digest = set.JWKS, set.Digest
+	files.trustSet.changes = uint64(len(s.watched)) // a real agent's polls notice a version that came and went
 }
 
 func (s *jwtSubject) published() map[*credential]bool {
