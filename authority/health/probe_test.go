@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // testedEdge reports that a service has rejected a certificate that is valid for 12 hours, and then lets
@@ -54,6 +55,25 @@ func TestEndpointText(t *testing.T) {
 	} {
 		if got := health.EndpointText(e); !strings.Contains(got, want) {
 			t.Errorf("%+v: got %q, want %q", e, got, want)
+		}
+	}
+}
+
+func TestRotationNamesTheProbe(t *testing.T) {
+	w := newWorld(t)
+	w.activeKey(0, 1, 2)
+	w.registerConsumer(lifecycle.Required)
+	w.do(&command.PrepareVersion{Key: "ci", Version: 2, Instances: w.intents("ci", 2)})
+	w.bind("ci", 2, 0, 1, 2)
+	w.do(&command.PublishVersion{Key: "ci", Version: 2})
+	for want, result := range map[state.ProbeObstacle]lifecycle.ProbeResult{
+		state.ProbeRefusesKey:   {RefusedKeys: []string{w.View().Instances("ci", 2)[0].KID}},
+		state.ProbeInconclusive: {Inconclusive: "identical errors"},
+		state.ProbeUndecided:    {},
+	} {
+		w.reportProbe(result)
+		if got := w.View().MissingConsumers("ci", lifecycle.GateActivate, 2, w.Clock().At()); len(got) != 1 || got[0].Probe != want {
+			t.Errorf("got %+v, want %q", got, want)
 		}
 	}
 }
