@@ -81,10 +81,11 @@ func checkIssuer(issuer string, serials []lifecycle.Serial, found []*lifecycle.C
 	return nil
 }
 
-// requestedAll reports whether the caller requested all of the certificates.
+// requestedAll reports whether the caller requested all of the certificates. A consumer does not request
+// its test certificates.
 func requestedAll(caller lifecycle.Owner, certs []*lifecycle.Certificate) bool {
 	for _, c := range certs {
-		if c == nil || !c.Owner().Same(caller) {
+		if c == nil || c.Test || !c.Owner().Same(caller) {
 			return false
 		}
 	}
