@@ -19,6 +19,8 @@ func compromiseScope(v *state.View, principal string, c *lifecycle.Certificate) 
 	}
 	format := v.Cluster().Format
 	switch {
+	case c.Test: // an enrolment does not prove possession of the probe key
+		return scope, nil
 	case c.SSH() && format >= command.Format5:
 		return scope, nil
 	case c.SSH() && scope.Limited():
