@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -36,6 +37,11 @@ func authorizeTestNames(v *state.View, caller Caller, body command.Body) ([]comm
 			if err == nil {
 				err = v.Cluster().Settings.CheckNotReserved(append([]string{t.Name}, t.DNS...)...)
 			}
+			if err == nil {
+				if denied := authorizeTestLifetimes(v, caller, grant.Consumer); denied != nil {
+					return nil, denied
+				}
+			}
 		case k.Purpose == lifecycle.ForSSH:
 			profile = lifecycle.ProfileSSHLogin
 			err = ProfileOrBuiltin(v, profile).AllowsLogin(Requester(v, id, caller), t.Name)
@@ -46,6 +52,24 @@ func authorizeTestNames(v *state.View, caller Caller, body command.Body) ([]comm
 		}
 	}
 	return v.TestGrantReads(body), nil
+}
+
+// authorizeTestLifetimes reserves X.509 test identities for those who can edit the client profile, if it has
+// stricter lifetimes than the built-in one. Test certificates must outlast a rotated CA key's real ones, so
+// they cannot follow those limits.
+func authorizeTestLifetimes(v *state.View, caller Caller, consumer string) error {
+	var setting string
+	switch terms := ProfileOrBuiltin(v, clientProfile).Terms; {
+	case access.Decide(v.Principal(caller.Principal), access.ProfileEdit, "").Allowed:
+		return nil
+	case terms.MaxValidity < pki.Builtin(clientProfile).Terms.MaxValidity:
+		setting = "max_validity"
+	case terms.MaxKeyLifetime != 0:
+		setting = "max_key_lifetime"
+	default:
+		return nil
+	}
+	return &Denied{fmt.Sprintf("the test certificates of consumer %s would exceed the %s of profile %s: ask an admin of all keys to make this change", consumer, setting, clientProfile)}
 }
 
 // checkProbeOptionsFormat names the options that need format 9, which the refusal of Apply does not.
