@@ -166,7 +166,7 @@ func (s *jwtSubject) checkActivation() {
 		if known != nil && known.behavior == caches {
 			known = known.reload(s.published())
 		}
-		if known != nil && known.acceptsAt(s.active, now) && !known.acceptsAt(s.next, now) {
+		if known != nil && !l.provenByFiles[s.next] && known.acceptsAt(s.active, now) && !known.acceptsAt(s.next, now) {
 			s.broken("rotation", "%s is active, and %s refuses it", s.next.name, l.url)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/big"
 	"net"
 	"net/http"
@@ -39,6 +40,7 @@ type listener struct {
 	probed             []observation
 	reported           *service             // as the last probe could see it; nil if that saw nothing
 	accepted           map[*credential]bool // at their last probe, while they were revoked
+	provenByFiles      map[*credential]bool // keys that the machine had while it was down, and that no probe has offered since
 	hasAcceptedRevoked bool                 // at any time
 	acceptedForgery    bool                 // since its last change
 }
@@ -68,6 +70,7 @@ func (l *listener) dial(context.Context, string, string) (net.Conn, error) {
 	if time.Now().Before(l.upAt) {
 		l.refused++
 		l.reported = nil
+		l.provenByFiles = maps.Clone(l.files)
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	}
 	l.answered++
@@ -160,6 +163,7 @@ func (l *listener) checkToken(text string) (status int, body string) {
 	isCurrent := time.Now().Unix() < token.Exp && token.Aud == modelAudience
 	if token.isAuthentic && (isCurrent || !l.identical401s) {
 		l.noteResponse(token.key, hasKey)
+		delete(l.provenByFiles, token.key)
 	}
 	switch {
 	case !hasKey || !token.isAuthentic:
