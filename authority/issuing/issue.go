@@ -277,7 +277,7 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	j.item = s.newItem(m.View, j, profile.Name)
 	serial := j.item.Serial
 	now := serial.At() // a renewal reads the lifetime from it
-	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: callerRequester(m.View, m.Key.ID, j.Caller), Profile: j.lifetime.apply(profile),
+	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: authority.Requester(m.View, m.Key.ID, j.Caller), Profile: j.lifetime.apply(profile),
 		Serial: serial, Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA, Reserved: reserved})
 	if err != nil {
 		return nil, refuseDraft(j.Issuer, err)
@@ -337,17 +337,7 @@ func (j *issuance) completeItem(m signing.Authorization, profile *pki.Profile) {
 
 // requester returns a principal and its roles on the issuer, for the profile's rules.
 func requester(v *state.View, issuer lifecycle.KeyID, name string) pki.Requester {
-	r := pki.Requester{Name: name}
-	p := v.Principal(name)
-	if p == nil || p.RevokedAt != 0 {
-		return r
-	}
-	for _, g := range p.Grants {
-		if g.Matches(issuer) {
-			r.Roles = append(r.Roles, g.Role)
-		}
-	}
-	return r
+	return authority.Requester(v, issuer, authority.Caller{Principal: name})
 }
 
 // checkRolesKept withholds a stored certificate if its requester has lost a role on the issuer since the
@@ -364,17 +354,6 @@ func (j *issuance) checkRolesKept(v *state.View) error {
 		}
 	}
 	return nil
-}
-
-// callerRequester is requester with the claims of the caller's token. A team's service account has none,
-// because its lead chooses whose tokens identify it, and could so choose the claims.
-func callerRequester(v *state.View, issuer lifecycle.KeyID, c authority.Caller) pki.Requester {
-	r := requester(v, issuer, c.Principal)
-	r.Person = c.Person
-	if p := v.Principal(c.Principal); c.Claims != nil && p != nil && p.Team == "" {
-		r.Claim = c.Claims.Values
-	}
-	return r
 }
 
 // Allows returns why a principal would not get a certificate from an issuer for these names,
@@ -395,10 +374,7 @@ func Allows(v *state.View, issuer lifecycle.KeyID, principal, profile string, na
 
 // Profile finds a configured or built-in profile.
 func Profile(v *state.View, name string) (*pki.Profile, error) {
-	if p := v.Profile(name); p != nil {
-		return &pki.Profile{Name: p.Name, Version: p.Version, Terms: p.ProfileTerms, Hash: [sha256.Size]byte(p.Hash)}, nil
-	}
-	if p := pki.Builtin(name); p != nil && name != lifecycle.ProfileOCSP {
+	if p := authority.ProfileOrBuiltin(v, name); p != nil {
 		return p, nil
 	}
 	hint := "chancery profile list"

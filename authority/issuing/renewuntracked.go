@@ -84,7 +84,7 @@ func (r *UntrackedRenewal) findProfile(v *state.View, names pki.Names) (string, 
 		candidates = append(candidates, p.Name)
 	}
 	slices.Sort(candidates)
-	caller := callerRequester(v, r.Old.Issuer, r.Caller)
+	caller := authority.Requester(v, r.Old.Issuer, r.Caller)
 	candidates = slices.DeleteFunc(slices.Compact(candidates), func(name string) bool {
 		p, err := Profile(v, name)
 		return err != nil || !p.HasUsagesOf(r.Old.Cert) || p.Allows(caller, names) != nil

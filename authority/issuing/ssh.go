@@ -80,7 +80,7 @@ func (s *Service) draftSSH(m signing.Authorization, j *issuance) ([]byte, error)
 	j.item = s.newItem(m.View, j, profile.Name)
 	serial := j.item.Serial
 	now := serial.At() // a renewal reads the lifetime from it
-	j.draft, err = pki.DraftSSH(pki.SSHOrder{Key: j.ssh.PublicKey, Logins: j.ssh.Logins, Hosts: j.ssh.Hosts, Requester: callerRequester(m.View, m.Key.ID, j.Caller),
+	j.draft, err = pki.DraftSSH(pki.SSHOrder{Key: j.ssh.PublicKey, Logins: j.ssh.Logins, Hosts: j.ssh.Hosts, Requester: authority.Requester(m.View, m.Key.ID, j.Caller),
 		Profile: j.lifetime.apply(profile), Serial: serial, Now: now, TTL: j.TTL, MaxTTL: m.Key.Policy.MaxTTL, CA: m.Instance.SPKI, Extensions: j.ssh.Extensions})
 	if err != nil {
 		return nil, authority.Refuse(state.CertificateRefused, "chancery profile show "+j.Profile, "%v: nothing was signed", err)
