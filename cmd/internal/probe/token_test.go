@@ -430,7 +430,7 @@ func TestTokenLifetimes(t *testing.T) {
 	}{
 		"renewed without a round": {time.Hour, 5 * time.Hour, 0, "tested"},
 		"short max_ttl":           {shortTokenTTL, time.Hour + 30*time.Second, 0, "tested"},
-		"just valid":              {time.Hour, 0, time.Hour - maxClockSkew - time.Second, "tested"},
+		"just valid":              {time.Hour, 0, time.Hour - maxClockSkew - time.Second, "possibly for its age"},
 		"within the clock skew":   {time.Hour, 0, time.Hour - maxClockSkew, "controls"},
 		"expired":                 {time.Hour, 0, 2 * time.Hour, "controls"},
 	} {
@@ -470,8 +470,34 @@ func TestServiceThatLimitsTheAgeOfTokens(t *testing.T) {
 		s.config.Simulate = func(sample wire.Sample) (accepts, saysRevoked bool) {
 			return sample.Test && sample.VerifierKID == "new", false
 		}
-		check(t, s.round(t, s.Prober), "controls")
+		check(t, s.round(t, s.Prober), "lower the key's max_ttl")
 	})
+}
+
+// No renewal has shown yet whether the service limits the age of tokens.
+func TestLeakSoonAfterTheFirstToken(t *testing.T) {
+	for name, c := range map[string]struct {
+		maxAge      time.Duration
+		knows, want string
+	}{
+		"correct":             {time.Hour, "new", "tested"},
+		"stale, with a limit": {5 * time.Minute, "", "refuses the test identity"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := simulateTokens(t, time.Hour, "old")
+				s.config.Simulate = func(sample wire.Sample) (accepts, saysRevoked bool) {
+					tokens, _ := s.tokens.valid(sample.KID, s.Target())
+					return sample.Test && strings.HasPrefix(sample.VerifierKID, c.knows) && time.Since(tokens[0].issuedAt) < c.maxAge, false
+				}
+				s.wait(t.Context(), 10*time.Minute)
+				s.replace("new")
+				check(t, s.round(t, s.Prober), "possibly for its age")
+				s.wait(t.Context(), 11*time.Minute)
+				check(t, s.round(t, s.Prober), c.want)
+			})
+		})
+	}
 }
 
 func TestTokenRequests(t *testing.T) {

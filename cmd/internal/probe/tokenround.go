@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -24,6 +25,7 @@ type tokenSample struct {
 
 	offers, rejections int
 	isAccepted         bool
+	rejectedAge        time.Duration // its age at the last of its first minTokenRejections rejections
 }
 
 // runWithTokens is run for a JWT key. Any service can show that it accepts a test token. Rejections come from
@@ -89,7 +91,9 @@ func (r *round) decideByTokens(ctx context.Context, samples []*tokenSample, cont
 		r.report.Controls = append(r.report.Controls, t.kid)
 	}
 	for _, sample := range samples {
-		r.concludeToken(sample, control)
+		if err := r.concludeToken(ctx, sample, control); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -125,6 +129,9 @@ func (r *round) offerTokenSamples(ctx context.Context, samples []*tokenSample, n
 		case v.isRejection():
 			sample.rejections++
 			r.rejectedTokens++
+			if sample.rejections <= minTokenRejections {
+				sample.rejectedAge = time.Since(sample.issuedAt)
+			}
 		case v.isAcceptance():
 			sample.isAccepted = true
 			r.acceptToken(sample)
@@ -135,6 +142,7 @@ func (r *round) offerTokenSamples(ctx context.Context, samples []*tokenSample, n
 
 func (r *round) acceptToken(sample *tokenSample) {
 	r.recordAcceptance(sample.testToken)
+	r.tokens.record(r.Target(), func(h *tokenHistory) { delete(h.RejectedAges, sample.claims.ID) })
 	r.acceptedTokens[sample.kid] = true
 	delete(r.rejectedKIDs, sample.kid)
 	if sample.isWithdrawn {
@@ -146,17 +154,19 @@ func (r *round) acceptToken(sample *tokenSample) {
 }
 
 // concludeToken reports a sample as rejected if only the loss of its key explains that.
-func (r *round) concludeToken(sample *tokenSample, control *testToken) {
+func (r *round) concludeToken(ctx context.Context, sample *tokenSample, control *testToken) error {
 	needed := minTokenRejections
 	if r.rejectedKIDs[sample.kid] {
 		needed = 1
 	}
 	if sample.isAccepted || !sample.wasAccepted || sample.rejections < needed || !control.hasClaimsOf(sample.testToken) {
-		return
+		return nil
 	}
-	if r.tokens.history(r.Target()).LimitsAge {
-		r.config.Log.Warn("a rejected test token does not count, because the service refuses old tokens before they expire: lower the key's max_ttl to the service's limit", "target", r.Target())
-		return
+	if err := r.ruleOutAge(ctx, sample, control); err != nil {
+		if sample.isWithdrawn { // it must not change the result for a revocation
+			return nil
+		}
+		return err
 	}
 	r.rejectedKIDs[sample.kid] = true
 	if sample.isWithdrawn {
@@ -164,6 +174,7 @@ func (r *round) concludeToken(sample *tokenSample, control *testToken) {
 	} else {
 		r.report.Rejected = append(r.report.Rejected, wire.SampleID{KID: sample.kid})
 	}
+	return nil
 }
 
 // offerTokenControls returns the tokens of trusted key pairs that every worker of the service accepts.
@@ -235,8 +246,10 @@ func (p *Prober) confirmToken(ctx context.Context, t *testToken, n int) (v verdi
 	if err := p.checkForgery(ctx, t); err != nil {
 		return verdict{}, err
 	}
-	if err := p.checkAgeLimit(ctx, t); err != nil {
-		return verdict{}, err
+	if _, accepted := p.tokens.valid(t.kid, p.Target()); !slices.Contains(accepted, t) {
+		if err := p.checkAgeLimit(ctx, t); err != nil {
+			return verdict{}, err
+		}
 	}
 	for range n {
 		if v, err = p.offerToken(ctx, t); err != nil || !v.isAcceptance() {
@@ -247,25 +260,11 @@ func (p *Prober) confirmToken(ctx context.Context, t *testToken, n int) (v verdi
 	return v, nil
 }
 
-// checkAgeLimit finds out whether the service still accepts the oldest token that is like t. If it does not,
-// it would also reject the token of a revoked key that it still has.
-func (p *Prober) checkAgeLimit(ctx context.Context, t *testToken) error {
-	_, accepted := p.tokens.valid(t.kid, p.Target())
-	n := slices.IndexFunc(accepted, t.hasClaimsOf)
-	if n < 0 || slices.Contains(accepted, t) {
-		return nil
-	}
-	v, err := p.offerToken(ctx, accepted[n])
-	if err == nil && v.outcome != unclear {
-		p.tokens.record(p.Target(), func(h *tokenHistory) { h.LimitsAge = v.isRejection() })
-	}
-	return err
-}
-
 func (p *Prober) recordAcceptance(t *testToken) {
 	p.tokens.record(p.Target(), func(h *tokenHistory) {
 		h.Accepted[t.claims.ID] = true
 		h.kids[t.kid] = true
+		h.noteAcceptedAge(t)
 	})
 }
 

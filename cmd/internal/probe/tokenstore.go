@@ -55,6 +55,10 @@ type tokenHistory struct {
 	Accepted map[string]bool `json:"accepted"` // by jti
 	// LimitsAge means that the service refuses tokens before they expire, so a rejection shows nothing.
 	LimitsAge bool `json:"limits_age,omitempty"`
+	// AcceptedAge is the greatest age at which it has accepted a token.
+	AcceptedAge time.Duration `json:"accepted_age,omitempty"`
+	// RejectedAges has the age of each revoked key's token when the service began to reject it, by jti.
+	RejectedAges map[string]time.Duration `json:"rejected_ages,omitempty"`
 
 	kids       map[string]bool // of which it has accepted a token
 	isRenewing bool
@@ -72,7 +76,7 @@ func NewTokenStore(probers ...*Prober) *TokenStore {
 	s := &TokenStore{probers: probers, log: slog.Default(), seen: map[string]bool{}, endpoints: map[string]*tokenHistory{}}
 	for _, p := range probers {
 		p.tokens, s.log = s, p.config.Log
-		s.endpoints[p.Target()] = &tokenHistory{Accepted: map[string]bool{}, kids: map[string]bool{}}
+		s.endpoints[p.Target()] = &tokenHistory{Accepted: map[string]bool{}, RejectedAges: map[string]time.Duration{}, kids: map[string]bool{}}
 	}
 	return s
 }
@@ -97,7 +101,8 @@ func (s *TokenStore) Persist(data []byte, save func([]byte) error) {
 	for target, h := range s.endpoints {
 		if old := saved.Endpoints[target]; old != nil {
 			maps.Copy(h.Accepted, old.Accepted)
-			h.LimitsAge = old.LimitsAge
+			maps.Copy(h.RejectedAges, old.RejectedAges)
+			h.LimitsAge, h.AcceptedAge = old.LimitsAge, old.AcceptedAge
 		}
 	}
 }
@@ -180,6 +185,7 @@ func (s *TokenStore) drop(matches func(*testToken) bool) {
 	}
 	for _, h := range s.endpoints {
 		maps.DeleteFunc(h.Accepted, func(id string, _ bool) bool { return !s.has(id) })
+		maps.DeleteFunc(h.RejectedAges, func(id string, _ time.Duration) bool { return !s.has(id) })
 	}
 	s.changed()
 }
@@ -273,14 +279,14 @@ func (s *TokenStore) history(target string) tokenHistory {
 	return *s.endpoints[target]
 }
 
-// record edits an endpoint's history, and saves it if it has changed.
+// record edits an endpoint's history, and saves it if more than AcceptedAge has changed.
 func (s *TokenStore) record(target string, edit func(*tokenHistory)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := s.endpoints[target]
-	accepted, limitsAge := len(h.Accepted), h.LimitsAge
+	accepted, rejected, limitsAge := len(h.Accepted), len(h.RejectedAges), h.LimitsAge
 	edit(h)
-	if len(h.Accepted) != accepted || h.LimitsAge != limitsAge {
+	if len(h.Accepted) != accepted || len(h.RejectedAges) != rejected || h.LimitsAge != limitsAge {
 		s.changed()
 	}
 }
