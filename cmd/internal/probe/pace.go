@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
+	"sync"
 	"time"
 )
 
@@ -15,28 +17,79 @@ const (
 	paceWindow     = 61 * time.Second
 )
 
-// A pacer records the requests that may have made a service download its keys. It lasts as long as its
-// Prober, so that the limit holds across rounds.
+// A downloadLog has the times of the requests that may make one service download its keys.
+type downloadLog struct {
+	probers int // that share it
+
+	mu    sync.Mutex
+	times []time.Time // oldest first; the last ones may be reserved for the future
+}
+
+// A pacer records the requests of one Prober in its service's log. It lasts as long as that Prober, so that
+// the limit holds across rounds.
 type pacer struct {
-	sent  []time.Time     // oldest first
-	known map[string]bool // trusted kids that the service has accepted, which cause no download
+	service *downloadLog
+	sent    []time.Time     // in the order of the calls
+	known   map[string]bool // trusted kids that the service has accepted, which cause no download
 }
 
-// delay returns how long the next request must wait.
-func (p *pacer) delay() time.Duration {
-	for len(p.sent) > 0 && time.Since(p.sent[0]) >= paceWindow {
-		p.sent = p.sent[1:]
+// ShareLimits makes the probers of one address and host name share maxUnknownKIDs, because its paths
+// usually have one JWKS client. It must be called before their first round.
+func ShareLimits(probers ...*Prober) {
+	type service struct{ address, host string }
+	logs := map[service]*downloadLog{}
+	for _, p := range probers {
+		if p.url == nil {
+			continue
+		}
+		s := service{p.address, p.url.Hostname()}
+		if logs[s] == nil {
+			logs[s] = new(downloadLog)
+		}
+		logs[s].probers++
+		p.pacer.service = logs[s]
 	}
-	if len(p.sent) < maxUnknownKIDs {
-		return 0
-	}
-	return paceWindow - time.Since(p.sent[len(p.sent)-maxUnknownKIDs])
 }
 
-func (p *pacer) record() { p.sent = append(p.sent, time.Now()) }
+// reserve records a request at the first time that the limit allows, and returns how long it must wait.
+func (p *pacer) reserve() time.Duration {
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	var delay time.Duration
+	if times := p.service.times; len(times) >= maxUnknownKIDs {
+		delay = max(paceWindow-time.Since(times[len(times)-maxUnknownKIDs]), 0)
+	}
+	p.add(time.Now().Add(delay))
+	return delay
+}
+
+// record records a request that does not wait.
+func (p *pacer) record() {
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	p.add(time.Now())
+}
+
+// add requires p.service.mu.
+func (p *pacer) add(at time.Time) {
+	isOld := func(t time.Time) bool { return time.Since(t) >= paceWindow }
+	p.sent = append(slices.DeleteFunc(p.sent, isOld), at)
+	p.service.times = append(slices.DeleteFunc(p.service.times, isOld), at)
+	slices.SortFunc(p.service.times, time.Time.Compare)
+}
 
 // refund removes the last n requests, which have caused no download.
-func (p *pacer) refund(n int) { p.sent = p.sent[:max(len(p.sent)-n, 0)] }
+func (p *pacer) refund(n int) {
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	kept := max(len(p.sent)-n, 0)
+	for _, at := range p.sent[kept:] {
+		if i := slices.IndexFunc(p.service.times, at.Equal); i >= 0 {
+			p.service.times = slices.Delete(p.service.times, i, i+1)
+		}
+	}
+	p.sent = p.sent[:kept]
+}
 
 func isDialError(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
@@ -45,19 +98,17 @@ func isDialError(err error) bool {
 
 // pace waits until the round may send one request with a kid that the service may not know, and records it.
 func (r *round) pace(ctx context.Context) error {
-	if delay := r.pacer.delay(); delay > 0 {
+	if delay := r.pacer.reserve(); delay > 0 {
 		r.sleep(ctx, delay)
 	}
-	if err := ctx.Err(); err != nil {
-		return err
+	err := ctx.Err()
+	if err == nil && r.hooks.BeforeUnknownKID != nil {
+		err = r.hooks.BeforeUnknownKID(ctx)
 	}
-	if r.hooks.BeforeUnknownKID != nil {
-		if err := r.hooks.BeforeUnknownKID(ctx); err != nil {
-			return err
-		}
+	if err != nil {
+		r.pacer.refund(1)
 	}
-	r.pacer.record()
-	return nil
+	return err
 }
 
 // paced returns a protocol for JWTs that stays within maxUnknownKIDs. It calls start once for each item,

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -65,6 +66,40 @@ func TestPacingAcrossRounds(t *testing.T) {
 		}
 		if got := service.offers["revoked0"]; got != 3+2 {
 			t.Errorf("%d offers of a kid, want 3 in the first round and then one in each", got)
+		}
+	})
+}
+
+func TestPathsOfAServiceShareItsLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		urls := []string{"http://127.0.0.1:2/", "http://127.0.0.1:1/a", "http://127.0.0.1:1/b", "http://127.0.0.1:1/c"}
+		var probers []*Prober
+		var services []*jwksClient
+		for _, url := range urls {
+			service := &jwksClient{knows: "new"}
+			config := service.prober(t).config
+			config.URL = url
+			p := newProber(t, config)
+			p.sleep = sleep
+			probers = append(probers, p)
+			services = append(services, service)
+		}
+		ShareLimits(probers...)
+		samples, began := tokenSamples(3, 0), time.Now()
+		var running sync.WaitGroup
+		for _, p := range probers {
+			running.Go(func() { check(t, p.Run(t.Context(), samples), "tested") })
+		}
+		running.Wait()
+		if took := slices.MaxFunc(services[0].downloads, time.Time.Compare).Sub(began); took > paceWindow {
+			t.Errorf("another service took %s", took)
+		}
+		downloads := slices.Concat(services[1].downloads, services[2].downloads, services[3].downloads)
+		slices.SortFunc(downloads, time.Time.Compare)
+		for n, at := range downloads[maxUnknownKIDs:] {
+			if at.Sub(downloads[n]) <= time.Minute {
+				t.Fatalf("more than %d downloads in a minute", maxUnknownKIDs)
+			}
 		}
 	})
 }

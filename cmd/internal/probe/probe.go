@@ -77,7 +77,8 @@ type Prober struct {
 // New validates the configuration. It does not connect.
 func New(ctx context.Context, c Config) (*Prober, error) {
 	c.Log = cmp.Or(c.Log, slog.Default())
-	p := &Prober{config: c, timeout: attemptTimeout, isLocal: isLoopback, sleep: sleep, pacer: pacer{known: map[string]bool{}}, rejectedKIDs: map[string]bool{}}
+	p := &Prober{config: c, timeout: attemptTimeout, isLocal: isLoopback, sleep: sleep, rejectedKIDs: map[string]bool{}}
+	p.pacer = pacer{service: &downloadLog{probers: 1}, known: map[string]bool{}}
 	if (c.URL == "") == (strings.TrimSpace(c.Command) == "") {
 		return nil, errors.New("specify either --probe or --probe-exec")
 	}

@@ -25,7 +25,7 @@ type Hooks struct {
 func (p *Prober) Probe(ctx context.Context, s *wire.Samples, hooks Hooks) wire.EndpointReport {
 	timeout := roundTimeout
 	if s.Purpose.SignsTokens() {
-		timeout += time.Duration(len(s.Samples)+len(s.Withdrawn)) * paceWindow
+		timeout += time.Duration((len(s.Samples)+len(s.Withdrawn))*p.pacer.service.probers) * paceWindow
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

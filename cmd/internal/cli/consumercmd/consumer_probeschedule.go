@@ -80,6 +80,7 @@ func newProbeSchedule(probers ...sampleProber) *probeSchedule {
 		}
 	}
 	p.tokens = probe.NewTokenStore(takeTokens...)
+	probe.ShareLimits(takeTokens...)
 	return p
 }
 
