@@ -27,10 +27,11 @@ const (
 	ProbeRefusesKey   ProbeObstacle = "a probed service refuses the new key"
 	ProbeInconclusive ProbeObstacle = "a machine without files has an inconclusive probe"
 	ProbeUndecided    ProbeObstacle = "a probe has yet to see its service accept the new key"
+	ProbeNeedsFiles   ProbeObstacle = "a machine without files has yet to accept the new key, which no probe can show before the activation if its 401s all look alike"
 )
 
 // probeObstacle explains why an instance has not confirmed the kids of a new version.
-func probeObstacle(r *lifecycle.Confirmation, want gateKIDs) ProbeObstacle {
+func probeObstacle(r *lifecycle.Confirmation, want gateKIDs, hasTestTokens bool) ProbeObstacle {
 	probe, hasFiles := r.Reported().Probe, r.Reported().Files != lifecycle.NoFiles
 	switch {
 	case probe == nil || len(want.trusted) == 0:
@@ -39,6 +40,8 @@ func probeObstacle(r *lifecycle.Confirmation, want gateKIDs) ProbeObstacle {
 		return ProbeRefusesKey
 	case !hasFiles && probe.Inconclusive != "":
 		return ProbeInconclusive
+	case !hasFiles && hasTestTokens: // only an active version signs those
+		return ProbeNeedsFiles
 	case !hasFiles || contains(r.KIDs, want.trusted):
 		return ProbeUndecided
 	}
@@ -206,7 +209,7 @@ func (v *View) consumerStatus(c *lifecycle.Consumer, key lifecycle.KeyID, gate l
 			if len(want.trusted) > 0 && contains(r.KIDs, want.trusted) && contains(r.Proven, want.provable) {
 				h.Have++
 			} else if h.Probe == "" {
-				h.Probe = probeObstacle(r, want)
+				h.Probe = probeObstacle(r, want, c.TestIdentity != nil && v.Key(key).Purpose.SignsTokens())
 			}
 		case slices.ContainsFunc(want.ever, func(kid string) bool { return listed(r.KIDs, kid) }):
 			h.Still++

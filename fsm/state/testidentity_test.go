@@ -54,6 +54,20 @@ func withTestIdentity(t testing.TB) *fixture {
 	return f
 }
 
+func TestGateSaysWhenATestTokenCannotProveTheNextVersion(t *testing.T) {
+	for identity, want := range map[string]state.ProbeObstacle{"": state.ProbeUndecided, "probe": state.ProbeNeedsFiles} {
+		f := newFixture(t).active(1)
+		f.ok(f.registering(probedAs(identity)))
+		old := f.published(2).kids(1)
+		c := confirming(eu, old, old, "web-1")
+		c.Items[0].Report = &lifecycle.VerifierReport{Files: lifecycle.NoFiles, Probe: new(lifecycle.ProbeResult)}
+		f.says(c)
+		if h := f.holds(lifecycle.GateActivate, 2, eu+" 0/1"); len(h) == 1 && h[0].Probe != want {
+			t.Errorf("with the test identity %q: got %q", identity, h[0].Probe)
+		}
+	}
+}
+
 func TestTestIdentityNames(t *testing.T) {
 	f := newFixture(t).active(1)
 	for _, name := range []string{"admin", "Admin", eu} {
