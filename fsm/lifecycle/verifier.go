@@ -80,6 +80,8 @@ type ProbedEndpoint struct {
 	// stays on record only while it has accepted samples.
 	AddedIndex   uint64 `cbor:"6,keyasint,omitempty" json:",omitempty"`
 	RemovedIndex uint64 `cbor:"7,keyasint,omitempty" json:",omitempty"`
+	// WasAlone means that the machine probed nothing else when this endpoint was removed.
+	WasAlone bool `cbor:"8,keyasint,omitempty" json:",omitempty"`
 }
 
 // IsRemoved reports whether the agent no longer probes the endpoint.

@@ -169,13 +169,18 @@ func TestStateOfEndpoints(t *testing.T) {
 		"accepted elsewhere": {cert, crls(),
 			history{{at("a", admitting(fresh)), at("b", rejecting())}, {at("a", rejecting(fresh)), at("b", rejecting(fresh))}}, "loaded: b: it rejected another"},
 
-		"removed, tested":     {jwt, keys(), history{{at("a", good)}, nil}, "loaded: its running service was not probed"},
-		"removed, accepting":  {jwt, keys(), history{{at("a", bad)}, nil}, "trusts: the running service accepted the revoked key, and is no longer"},
-		"the bad one removed": {jwt, keys(), history{{at("a", good), at("b", bad)}, {at("a", good)}, {at("a", good)}}, "trusts: b:"},
-		"renamed":             {jwt, keys(), history{{at("a", bad)}, {at("b", failing)}}, "trusts: a:"},
-		"corrected":           {jwt, keys(), history{{at("a", bad)}, {at("b", pending)}, {at("b", good)}}, "tested"},
-		"added again":         {jwt, keys(), history{{at("a", bad)}, nil, {at("a", good)}}, "tested"},
-		"released, accepting": {jwt, keys(accepts(ofKey)), history{{at("a", failing), at("b", failing)}}, "trusts: (earlier probes):"},
+		"removed, tested":       {jwt, keys(), history{{at("a", good)}, nil}, "loaded: its running service was not probed"},
+		"removed, accepting":    {jwt, keys(), history{{at("a", bad)}, nil}, "trusts: the running service accepted the revoked key, and is no longer"},
+		"the bad one removed":   {jwt, keys(), history{{at("a", good), at("b", bad)}, {at("a", good)}, {at("a", good)}}, "trusts: b:"},
+		"renamed":               {jwt, keys(), history{{at("a", bad)}, {at("b", failing)}}, "trusts: a:"},
+		"corrected":             {jwt, keys(), history{{at("a", bad)}, {at("b", pending)}, {at("b", good)}}, "tested"},
+		"another one added":     {jwt, keys(), history{{at("a", good), at("tls://b:1", bad)}, {at("a", good), at("tls://b:2", good)}}, "trusts: tls://b:1:"},
+		"another path":          {jwt, keys(), history{{at("a", good), at("http://b/x (12ab)", bad)}, {at("a", good), at("http://b/y", good)}}, "tested"},
+		"released, one is down": {jwt, keys(accepts(ofKey)), history{{at("a", good), at("b", failing)}}, "trusts: (earlier probes):"},
+		"released, both reject": {jwt, keys(accepts(ofKey)), history{{at("a", good), at("b", good)}}, "tested"},
+		"one replaces two":      {jwt, keys(), history{{at("a", good), at("b", bad)}, {at("c", good)}, {at("c", good)}}, "trusts: b:"},
+		"added again":           {jwt, keys(), history{{at("a", bad)}, nil, {at("a", good)}}, "tested"},
+		"released, accepting":   {jwt, keys(accepts(ofKey)), history{{at("a", failing), at("b", failing)}}, "trusts: (earlier probes):"},
 	} {
 		got := c.revoked.StateOf(c.history.applyTo(c.machine, c.revoked.Purpose), now)
 		if len(c.machine.Report.Endpoints) == 1 {

@@ -58,16 +58,18 @@ func coversDespiteCache(rejected, other lifecycle.ProbedSample) bool {
 // have acceptances. previous has only revocations that stand.
 //
 // Only an endpoint that was added with the removal or later can clear such an acceptance, as after the
-// correction of a URL. One that was probed all along is another service.
+// correction of a URL. One that was probed all along is another service, and so is one with another host or
+// program, unless it replaces the machine's only one.
 func (m EndpointMerge) Merge(previous lifecycle.VerifierReport, rounds []EndpointRound) []lifecycle.ProbedEndpoint {
 	records := m.recordsOf(previous, rounds)
+	hadOne := len(slices.DeleteFunc(slices.Clone(records), func(e lifecycle.ProbedEndpoint) bool { return e.IsRemoved() })) == 1
 	var endpoints []lifecycle.ProbedEndpoint
 	var finished []*Round // by endpoint; nil if pending
 	for _, round := range rounds {
 		record := lifecycle.ProbedEndpoint{Target: round.Target, AddedIndex: m.Index}
 		if n := slices.IndexFunc(records, func(e lifecycle.ProbedEndpoint) bool { return e.Target == round.Target }); n >= 0 {
 			record = records[n]
-			record.RemovedIndex = 0
+			record.RemovedIndex, record.WasAlone = 0, false
 			records = slices.Delete(records, n, n+1)
 		}
 		var counted *Round
@@ -81,17 +83,34 @@ func (m EndpointMerge) Merge(previous lifecycle.VerifierReport, rounds []Endpoin
 	}
 	for _, old := range records {
 		removed := lifecycle.ProbedEndpoint{Target: old.Target, AddedIndex: old.AddedIndex, RemovedIndex: cmp.Or(old.RemovedIndex, m.Index)}
+		removed.WasAlone = old.WasAlone || (hadOne && !old.IsRemoved())
 		removed.Result.Accepted = new(Round).acceptances(old.Result.Accepted, m.Now)
+		var successors []*Round
 		for n, round := range finished {
-			if round != nil && endpoints[n].AddedIndex >= removed.RemovedIndex {
-				removed.Result.Accepted = slices.DeleteFunc(removed.Result.Accepted, round.clears)
+			mayBeSame := removed.WasAlone || serviceOf(endpoints[n].Target) == serviceOf(old.Target)
+			if mayBeSame && endpoints[n].AddedIndex >= removed.RemovedIndex {
+				successors = append(successors, round)
 			}
 		}
+		removed.Result.Accepted = slices.DeleteFunc(removed.Result.Accepted, func(s lifecycle.ProbedSample) bool {
+			return len(successors) > 0 && !slices.ContainsFunc(successors, func(r *Round) bool { return r == nil || !r.clears(s) })
+		})
 		if len(removed.Result.Accepted) > 0 {
 			endpoints = append(endpoints, removed)
 		}
 	}
 	return m.limitEndpoints(endpoints)
+}
+
+// serviceOf returns a target without its hash, and without the path of a URL.
+func serviceOf(target string) string {
+	target, _, _ = strings.Cut(target, " (")
+	scheme, rest, isURL := strings.Cut(target, "://")
+	if !isURL {
+		return target
+	}
+	host, _, _ := strings.Cut(rest, "/")
+	return scheme + "://" + host
 }
 
 // recordsOf converts the result of an agent that did not name its endpoint. Such an agent had only one, so a
