@@ -224,6 +224,18 @@ func TestATestExpiresWithoutItsCertificate(t *testing.T) {
 	}
 }
 
+func TestAnOldAcceptanceOfAJWTNamesTheWayOut(t *testing.T) {
+	m := alone(accepting(ofKey), rejecting()).applyTo(machine(lifecycle.KeyFiles), lifecycle.ForToken)
+	m.Consumer, m.Instance = "api", "web-02"
+	jwt := revocation(lifecycle.ForToken, 0, 0)
+	for at, want := range map[lifecycle.Instant]bool{now: false, ofKey.At.Add(shortTestTokenLifetime): true} {
+		got := jwt.StateOf(m, at)
+		if got.State != lifecycle.VerifierTrusts || strings.Contains(got.Detail, "chancery consumer retire api --instance web-02") != want {
+			t.Errorf("at %d: got %+v", at, got)
+		}
+	}
+}
+
 func TestARefusedKeyOutlastsAnInconclusiveRound(t *testing.T) {
 	refusing := EndpointRound{Round: Round{HasControl: true, RefusedKeys: []string{"next"}}}
 	m := history{{at("a", rejecting()), at("b", refusing)}, {at("a", rejecting()), at("b", failing)}}.applyTo(machine(lifecycle.KeyFiles), lifecycle.ForToken)

@@ -10,6 +10,9 @@ import (
 // certificate with which it could repeat the test. It outlasts one missed daily test.
 const unrepeatedLifetime = 2 * lifecycle.Day
 
+// shortTestTokenLifetime is what remains of a test JWT before its renewal, if the key's max_ttl is five minutes.
+const shortTestTokenLifetime = 3 * lifecycle.Minute
+
 // LessSafe combines the results for two endpoints or key pairs of one machine. It prefers a if they have the
 // same state.
 func LessSafe(a, b Result) Result {
@@ -53,6 +56,9 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 		return trusts(r.acceptanceText() + ", and is no longer probed: probe it again, or retire the machine")
 	case accepted && probe.Inconclusive != "":
 		return trusts(r.acceptanceText() + ", and its last probe is inconclusive: " + probe.Inconclusive)
+	case accepted && r.mayLackTestToken(e, now):
+		return trusts(r.acceptanceText() + "; if it is fixed, but its 401s all look alike and the test JWT has expired, no probe can show that: " +
+			"chancery consumer retire " + row.Consumer + " --instance " + row.Instance + " --comment TEXT")
 	case accepted:
 		return trusts(r.acceptanceText())
 	case files.State == lifecycle.VerifierTrusts && (hasFiles || !isProven):
@@ -77,6 +83,13 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 		return silent("it reports no files, and " + whyUnproven(e))
 	}
 	return files
+}
+
+// mayLackTestToken reports whether the JWT with which an endpoint could refute its acceptance may have expired.
+func (r *Revocation) mayLackTestToken(e *lifecycle.ProbedEndpoint, now lifecycle.Instant) bool {
+	return r.Purpose.SignsTokens() && slices.ContainsFunc(e.Result.Accepted, func(s lifecycle.ProbedSample) bool {
+		return r.isMissedWith(s) && now >= s.At.Add(shortTestTokenLifetime)
+	})
 }
 
 func (r *Revocation) acceptanceText() string {
