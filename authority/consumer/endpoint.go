@@ -11,6 +11,9 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
+// unnamedTarget stands for the probe of an agent that reports no endpoints.
+const unnamedTarget = "(probe of an older agent)"
+
 // An Endpoint is how one address or command responded to a probe.
 type Endpoint struct {
 	Target string
@@ -103,7 +106,11 @@ func endpointsOf(st *Statement, previous *lifecycle.VerifierReport) (endpoints [
 	case p == nil:
 		return nil, true
 	case !st.NoFiles || p.Inconclusive == "" || p.longestList() > 0:
-		return nil, false // an older agent has taken over
+		// An older agent has taken over. Its one probe must not clear what several endpoints have accepted.
+		if len(previous.Endpoints) > 1 && len(previous.Probe.Accepted) > 0 {
+			return []Endpoint{{Target: unnamedTarget, Result: *p}}, true
+		}
+		return nil, false
 	}
 	for _, e := range previous.Endpoints {
 		if !e.IsRemoved() {
