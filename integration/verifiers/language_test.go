@@ -51,7 +51,10 @@ func main() {
 }
 
 `, f.file("root.pem"), f.file("server.pem"), f.file("server.key"), p)+f.page.block("go", 0))
-	c, server := f.cluster, exec.Command("go", "run", source)
+	if out, err := exec.Command("go", "build", "-o", f.file("server"), source).CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	c, server := f.cluster, exec.Command(f.file("server"))
 	var api, public []string
 	for i := 1; i <= 3; i++ {
 		api, public = append(api, c.api(i)), append(public, fmt.Sprintf("%s:%d", nodeName(i), c.port+1))
