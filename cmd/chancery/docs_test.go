@@ -112,6 +112,9 @@ func runPages(t *testing.T, include func(page string) bool) {
 			if name == "approvals.md" || name == "notifications.md" { // their rules would block the other pages
 				env = startSignedCluster(t, "--nodes", "1")
 			}
+			if name == "tutorial.md" { // its reader's cluster does not require signed changes
+				env = startCluster(t, "--nodes", "1")
+			}
 			runPage(t, name, steps, env)
 		})
 	}
@@ -140,7 +143,7 @@ const publishingPage = "publishing.md"
 func runPage(t *testing.T, name string, steps []step, cluster []string) {
 	p := &pageRun{name: name, dir: t.TempDir(), env: os.Environ()}
 	p.useCluster(cluster)
-	if name == "tutorial.md" {
+	if name == "tutorial.md" || name == "verifiers.md" {
 		p.replace = append(p.replace, ":8443", strings.TrimPrefix(testport.Reserve(t), "127.0.0.1"))
 	}
 	p.startShell(t)
