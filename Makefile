@@ -319,11 +319,12 @@ aws-kms-account: ## import four billed keys into your AWS account (KMS_REGION=eu
 clients: clients-acme clients-cosign clients-est clients-failover clients-kubernetes clients-migration clients-mldsa clients-profiles clients-sso clients-tools clients-typescript clients-vault clients-verifiers ## other people's servers, tools and libraries against a cluster
 
 .PHONY: clients-verifiers
-clients-verifiers: build # revocation: nginx, Apache, HAProxy, PostgreSQL, Java, NSS and others, with a node down
+clients-verifiers: build # revocation: the verifier guide's eight servers, and Apache, Java, NSS and others, with a node down
 	@scripts/deps
 	@scripts/test/deps-clients
 	go vet -tags clients ./integration/verifiers
-	CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags clients -count=1 -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration/verifiers
+	CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags clients -count=1 -skip '^TestRecipes$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration/verifiers
+	CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags clients -count=1 -v -exec $(CURDIR)/scripts/test/loopback-only -run '^TestRecipes$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration/verifiers
 
 .PHONY: clients-cosign
 clients-cosign: build # cosign signs and verifies a blob through its plugin, at each node and with one down

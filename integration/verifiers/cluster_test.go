@@ -87,12 +87,16 @@ func (c *cluster) start(i int) {
 // kill ends a node as a power cut would.
 func (c *cluster) kill(i int) { c.nodes[i].Kill() }
 
+func (c *cluster) adminEnv() []string {
+	return append(os.Environ(), "CHANCERY_ADDR="+strings.Join([]string{c.api(1), c.api(2), c.api(3)}, ","), "CHANCERY_CONFIG_DIR="+c.dir,
+		"CHANCERY_CA="+c.path("admin", "ca.pem"), "CHANCERY_CERT="+c.path("admin", "admin.crt"), "CHANCERY_CERT_KEY="+c.path("admin", "admin.key"))
+}
+
 // try runs a command line as the admin, from the cluster's folder.
 func (c *cluster) try(args ...string) (string, error) {
 	cmd := exec.Command(c.program, args...)
 	cmd.Dir = c.dir
-	cmd.Env = append(os.Environ(), "CHANCERY_ADDR="+strings.Join([]string{c.api(1), c.api(2), c.api(3)}, ","), "CHANCERY_CONFIG_DIR="+c.dir,
-		"CHANCERY_CA="+c.path("admin", "ca.pem"), "CHANCERY_CERT="+c.path("admin", "admin.crt"), "CHANCERY_CERT_KEY="+c.path("admin", "admin.key"))
+	cmd.Env = c.adminEnv()
 	return testcluster.Output(cmd, nil)
 }
 

@@ -114,7 +114,7 @@ func (f *fixture) startJava(t *testing.T, port int) {
 			t.Fatalf("%s: %v\n%s", args[0], err, out)
 		}
 	}
-	args := append(strings.Fields(f.page.block("text", 1)),
+	args := append(strings.Fields(f.page.block("text", 0)),
 		"-Djava.security.properties="+f.write(t, "java.security", "ocsp.enable=true\n"),
 		"-Djavax.net.ssl.keyStore="+f.file("server.p12"), "-Djavax.net.ssl.keyStorePassword="+password,
 		"-Djavax.net.ssl.trustStore="+f.file("root.p12"), "-Djavax.net.ssl.trustStorePassword="+password,

@@ -37,16 +37,14 @@ func (f *fixture) loginProbe(port int) []string {
 	return []string{"--probe", fmt.Sprintf("https://127.0.0.1:%d/", port), "--probe-keys", f.file("keys")}
 }
 
-// commandProbe runs the guide's nth probe script.
-func (f *fixture) commandProbe(t *testing.T, n, port int) []string {
-	script := strings.NewReplacer("db.example.com", serverName, "5432", fmt.Sprint(port), "2379", fmt.Sprint(port), "user=probe", "user=alice").
-		Replace(f.page.block("bash", n))
-	return []string{"--probe-exec", "sh " + f.write(t, "probe", script), "--probe-keys", f.file("keys")}
+// commandProbe logs in with a client command, and the keys of the leaked and the valid certificate.
+func (f *fixture) commandProbe(command string) []string {
+	return []string{"--probe-exec", "cd $CHANCERY_TEST && " + command, "--probe-keys", f.file("keys")}
 }
 
 var services = map[string]func(t *testing.T, f *fixture, port int) service{
 	"nginx": func(t *testing.T, f *fixture, port int) service {
-		p := f.nginx(t, port, f.page.block("nginx", 0)+f.page.block("nginx", 1))
+		p := f.nginx(t, port, f.page.block("nginx", 0)+f.recipe(t, "nginx").block("nginx", 0))
 		return service{login: httpGet("/"), probe: f.loginProbe(port), reload: signal(p, syscall.SIGHUP)}
 	},
 	"apache": func(t *testing.T, f *fixture, port int) service {
@@ -58,18 +56,19 @@ var services = map[string]func(t *testing.T, f *fixture, port int) service{
 	"haproxy": func(t *testing.T, f *fixture, port int) service {
 		f.join(t, "both.pem", "server.pem", "server.key")
 		ticketKeys := f.write(t, "ticket.keys", strings.Repeat(strings.Repeat("k", 64)+"\n", 3)) // likewise
-		p := f.haproxy(t, port, strings.TrimSpace(f.page.block("haproxy", 0))+" tls-ticket-keys "+ticketKeys+"\n")
+		p := f.haproxy(t, port, strings.Replace(f.recipe(t, "HAProxy").block("haproxy", 0), "\n", " tls-ticket-keys "+ticketKeys+"\n", 1))
 		return service{login: httpGet("/"), probe: handshakeProbe(port), reload: signal(p, syscall.SIGUSR2)}
 	},
 	"postgresql": func(t *testing.T, f *fixture, port int) service {
-		return service{login: postgresLogin, probe: f.commandProbe(t, 0, port), reload: f.startPostgreSQL(t, port)}
+		server := f.startPostgreSQL(t, port, f.recipe(t, "PostgreSQL"))
+		psql := fmt.Sprintf("psql -Xwc '' 'host=127.0.0.1 port=%d user=alice dbname=postgres sslmode=require sslcert=cert.pem sslkey=key.pem'", port)
+		return service{login: postgresLogin, probe: f.commandProbe(psql), reload: signal(server, syscall.SIGHUP)}
 	},
 	"etcd": func(t *testing.T, f *fixture, port int) service {
-		clients, peers := fmt.Sprint("https://127.0.0.1:", port), fmt.Sprint("http://127.0.0.1:", port+1)
-		args := append(strings.Fields(f.page.block("text", 0)), "--data-dir", t.TempDir(), "--listen-client-urls", clients, "--advertise-client-urls", clients,
-			"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
-		f.start(t, exec.CommandContext(t.Context(), "etcd", args...))
-		return service{login: httpGet("/version"), probe: f.commandProbe(t, 1, port)}
+		f.startEtcd(t, port, f.recipe(t, "etcd").block("text", 0))
+		etcdctl := fmt.Sprintf("etcdctl --endpoints https://%s:%d --cacert %s --command-timeout 1s --cert cert.pem --key key.pem endpoint health",
+			serverName, port, f.file("root.pem"))
+		return service{login: httpGet("/version"), probe: f.commandProbe(etcdctl)}
 	},
 	"java": func(t *testing.T, f *fixture, port int) service {
 		f.startJava(t, port)
@@ -136,7 +135,7 @@ func TestReportAgreesWithServers(t *testing.T) {
 
 // newConsumerFixture creates an issuer and its consumer with one name, and installs the CRLs.
 func newConsumerFixture(t *testing.T, c *cluster, name string) *fixture {
-	f := &fixture{cluster: c, files: t.TempDir()}
+	f := &fixture{cluster: c, files: publicDir(t)}
 	f.page = readPage(t, f.files, c.port+1)
 	if err := os.Mkdir(f.file("keys"), 0o700); err != nil {
 		t.Fatal(err)

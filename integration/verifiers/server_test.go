@@ -40,7 +40,7 @@ func (f *fixture) start(t *testing.T, cmd *exec.Cmd) *os.Process {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // it may have ended by itself
 		_ = cmd.Wait()                                      // killed: that is its error
 		if b, err := os.ReadFile(log.Name()); t.Failed() {
-			t.Logf("%s: %v\n%s", cmd.Args[0], err, b)
+			t.Logf("%s: %v\n%s", cmd.Args[:min(2, len(cmd.Args))], err, b)
 		}
 	})
 	return cmd.Process
@@ -140,7 +140,7 @@ func (f *fixture) testNginx(t *testing.T) {
 			time.Sleep(200 * time.Millisecond)
 		}
 	})
-	for name, recipe := range recipes(f.page.block("nginx", 1), f.page.block("nginx", 2)) {
+	for name, recipe := range recipes(f.recipe(t, "nginx").block("nginx", 0), f.page.block("nginx", 1)) {
 		t.Run(name, func(t *testing.T) {
 			port := freePort(t, "127.0.0.1")
 			f.nginx(t, port, own+recipe)
@@ -177,13 +177,13 @@ func (f *fixture) apache(t *testing.T, port int, recipe string) *os.Process {
 
 func (f *fixture) testHAProxy(t *testing.T) {
 	port := freePort(t, "127.0.0.1")
-	f.haproxy(t, port, f.page.block("haproxy", 0))
+	f.haproxy(t, port, f.recipe(t, "HAProxy").block("haproxy", 0))
 	f.judges(t, port)
 }
 
-func (f *fixture) haproxy(t *testing.T, port int, bind string) *os.Process {
+func (f *fixture) haproxy(t *testing.T, port int, lines string) *os.Process {
 	config := "global\n  maxconn 100\ndefaults\n  mode http\n  timeout connect 5s\n  timeout client 20s\n  timeout server 20s\nfrontend web\n" +
-		strings.Replace(bind, "bind :8443", fmt.Sprintf("bind 127.0.0.1:%d", port), 1) +
+		strings.Replace(lines, "bind :8443", fmt.Sprintf("bind 127.0.0.1:%d", port), 1) +
 		"http-request return status 200 content-type text/plain string ok\n"
 	return f.start(t, exec.Command("/usr/sbin/haproxy", "-W", "-db", "-f", f.write(t, "haproxy.cfg", config)))
 }

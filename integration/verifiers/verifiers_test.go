@@ -5,6 +5,7 @@ package verifiers
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -25,6 +26,16 @@ type fixture struct {
 
 func (f *fixture) file(name string) string { return filepath.Join(f.files, name) }
 
+// publicDir is like t.TempDir, but servers that run as other users can read it.
+func publicDir(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
 // TestVerifiers: the node that signed the certificates and that holds the root's key dies;
 // whoever asks the others, by the addresses in the certificates, must still be told right.
 func TestVerifiers(t *testing.T) {
@@ -41,7 +52,7 @@ func TestVerifiers(t *testing.T) {
 
 func build(t *testing.T) *fixture {
 	c := startCluster(t)
-	f := &fixture{cluster: c, files: t.TempDir()}
+	f := &fixture{cluster: c, files: publicDir(t)}
 	f.page = readPage(t, f.files, c.port+1)
 	c.until("issuer", "create", "edge", "--owner", "pki@example.com", "--reason", "servers and their clients")
 	c.until("issuer", "show", "edge", "--roots", f.file("root.pem"))

@@ -1,27 +1,69 @@
-chancery key create plugins --purpose artifact --custody shared --no-escrow --owner ops@example.com --reason updates
+# integration/verifiers runs the recipes with their real servers.
+PATH=$PWD:$PATH:/usr/sbin
+why=(--custody shared --no-escrow --owner ops@example.com --reason test)
+chancery issuer create tls "${why[@]}"
 
-# run_agent [FLAG...] runs the page's configuration as the unit would, but in this directory.
-run_agent() {
-	local options
-	read -ra options < <(sed -n 's,/usr/local/bin/,./,; s/^OPTIONS=//p' consumer-updater.env)
-	exec chancery consumer run updater --token-file consumer-updater.token "${options[@]}" "$@"
+clean_up() {
+	[[ -z ${agent:-} ]] || stop_agent "$agent"
+	[[ ! -f nginx.pid ]] || stop_agent "$(<nginx.pid)"
+}
+trap clean_up EXIT
+
+# chancery saves the warnings of consumer enrol, for accept_enrolment.
+chancery() {
+	if [[ "$1 $2" == 'consumer enrol' ]]; then
+		command chancery "$@" 2>enrol.log || { cat enrol.log; return 1; }
+	else
+		command chancery "$@"
+	fi
 }
 
-probe_once() { (run_agent --once); }
+accept_enrolment() { eval "$(grep -Eo 'chancery consumer register .* --accept-enrolment \w+' enrol.log || echo false)"; }
 
-start_agent() {
-	sed -i 's,/var/lib/chancery-consumer/updater/,,' probe-updater
-	chmod +x probe-updater
-	eventually probe_once # a node signs the sample in the background
-	run_agent >agent.log 2>&1 &
+start_nginx() {
+	local run=(chancery --context ./consumer-nginx.context consumer run nginx --format crl --roots root.pem --out crls.pem)
+	chancery cert issue --issuer tls --dns localhost --out server.pem --key-out server.key --root-out root.pem
+	chancery cert issue --issuer tls --profile client --cn alice --out laptop.pem --key-out laptop.key
+	"${run[@]}" --once
+	cat >nginx.conf <<-'END'
+		pid nginx.pid; error_log error.log; events {}
+		http {
+		  access_log off; client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
+		  ssl_certificate server.pem; ssl_certificate_key server.key;
+		  ssl_verify_client on; ssl_verify_depth 2; ssl_client_certificate root.pem; ssl_crl crls.pem;
+		  server { listen 127.0.0.1:8443 ssl; return 204; }
+		}
+	END
+	nginx -p "$PWD" -c nginx.conf
+	(exec "${run[@]}" --exec 'nginx -p "$PWD" -c nginx.conf -s reload' --probe https://127.0.0.1:8443/) >agent.log 2>&1 &
 	agent=$!
-	trap 'stop_agent $agent' EXIT
 }
 
-await_probe() {
-	chancery wait "$(chancery report revocations --key plugins -o json | jq -r '.items[0].request_id')" --for tested --timeout 5m
-}
+# check_updater runs the page's options against an updater that reads its key only when it restarts.
+check_updater() {
+	printf '#!/bin/sh\ncp plugins.pub loaded.pub\n' >systemctl
+	printf '#!/bin/sh\nopenssl dgst -sha256 -verify loaded.pub -signature "$3" "$2"\n' >updaterctl
+	chmod +x systemctl updaterctl
+	chancery key create plugins --purpose artifact "${why[@]}"
+	chancery consumer register updater --key plugins --owner ops@example.com --out updater.enrolment
+	chancery consumer enrol updater --enrolment updater.enrolment --context-out updater.context
+	local reload
+	reload=$(sed -n 's/^RELOAD=//p' consumer-updater.env)
+	eventually run_updater_agent "$reload" # a node signs the sample in the background
 
-check_dropped() {
+	chancery key replace plugins --emergency --reason keyCompromise
+	eventually updater_is trusts ''
+	eventually updater_is tested "$reload"
 	chancery log list --kind consumer.dropped -o json | check_json 'any(..; .consumer? == "updater")'
+}
+
+# run_updater_agent RELOAD
+run_updater_agent() {
+	eval "chancery --context ./updater.context consumer run updater --once --exec \"\$1\" $(sed -n 's/^OPTIONS=//p' consumer-updater.env)"
+}
+
+# updater_is STATE RELOAD
+updater_is() {
+	run_updater_agent "$2" || true
+	chancery report revocations --key plugins -o json | check_json ".items[0].verifiers[0].state == \"$1\""
 }
