@@ -31,15 +31,14 @@ const (
 const verdictTimeout = 8 * time.Minute
 
 // TestRecipes runs all servers of the verifier guide side by side. After a leak, it only revokes and waits.
+// Its cases take turns, because a probe that is starved of CPU misses its test.
 func TestRecipes(t *testing.T) {
 	t.Run("leak", func(t *testing.T) {
-		t.Parallel()
 		f := startFleet(t, startCluster(t), onlineRoot, false)
 		f.checkTestIdentityIsHarmless()
 		f.leak(f.issue("alice", x509CA, sshCA, jwtKey))
 	})
 	t.Run("rotated", func(t *testing.T) {
-		t.Parallel()
 		f := startFleet(t, startCluster(t), onlineRoot, false)
 		previous := f.issue("alice", x509CA, sshCA)
 		for _, key := range []string{x509CA, sshCA} {
@@ -52,19 +51,16 @@ func TestRecipes(t *testing.T) {
 		f.leak(previous, "etcd") // it reads only the first CRL
 	})
 	t.Run("production", func(t *testing.T) {
-		t.Parallel()
 		f := startFleet(t, startCluster(t), offlineRoot, false)
 		f.leak(f.issue("alice", x509CA, sshCA, jwtKey))
 	})
 	t.Run("node down", func(t *testing.T) {
-		t.Parallel()
 		f := startFleet(t, startCluster(t), onlineRoot, false)
 		leaked := f.issue("alice", x509CA, sshCA, jwtKey)
 		f.cluster.kill(1) // the first address in each context file, and usually the leader
 		f.leak(leaked)
 	})
 	t.Run("no setting", func(t *testing.T) {
-		t.Parallel()
 		f := startFleet(t, startCluster(t), onlineRoot, true)
 		var all []string
 		for _, r := range guideRecipes {
