@@ -67,6 +67,7 @@ func permissionCases(p *pki) []permissionCase {
 		{&command.DealKey{Key: ci, Version: 1}, "admin:ci"},
 
 		{p.registering(verifier("new", lifecycle.Required, 1, ci, "cd")), "operator:ci operator:cd"},
+		{&command.RegisterConsumer{Consumer: probedAs("probe")}, "operator:ci signer:ci"},
 		{&command.UpdateConsumer{Consumer: verifier(eu, lifecycle.Required, 1, "cd")}, "operator:ci operator:cd"},
 		{&command.RetireConsumer{Name: eu}, "operator:ci"},
 		{&command.WaiveConsumer{Consumer: eu, Key: ci, Version: 1}, "operator:ci"},
