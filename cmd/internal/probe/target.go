@@ -70,7 +70,7 @@ func (p *Prober) Target() string {
 var (
 	// commandPrefix matches what often precedes the program that matters. It matches no quotes or escapes,
 	// because a part of a quoted password could then pass for the program.
-	commandPrefix = regexp.MustCompile(`^(?:(?:cd\s+(?:[\w./${}-]+|"[\w./${}-]+")\s*(?:&&|;)|\w+=[\w./:-]*\s|timeout\s+[\d.]+s?\s|(?:env|exec|sh|bash)\s)[\s\\]*)*`)
+	commandPrefix = regexp.MustCompile(`^(?:(?:cd\s+(?:[\w./${}-]+|"[\w./${}-]+")\s*(?:&&|;)|\w+=[\w./:-]*\s|timeout\s+[\d.]+s?\s|(?:env|exec|sh|bash|\{)\s)[\s\\]*)*`)
 	programName   = regexp.MustCompile(`^([\w./][\w./+-]*)(?:\s|$)`)
 )
 

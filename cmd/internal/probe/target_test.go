@@ -21,6 +21,7 @@ func TestTarget(t *testing.T) {
 		{command: "./probe-updater", want: "command ./probe-updater"},
 		{command: "mariadb -psecret", want: "command mariadb (hash)"},
 		{command: "cd $CHANCERY_TEST && \\\n  PGPASSWORD=secret timeout 5 psql -c ''", want: "command psql (hash)"},
+		{command: "cd $CHANCERY_TEST && { timeout 2 openvpn --client & } | grep -q Peer", want: "command openvpn (hash)"},
 		{command: "sh /etc/probe secret", want: "command /etc/probe (hash)"},
 		{command: "PGPASSWORD='a secret b' psql", want: "command (hash)"},
 		{command: `PGPASSWORD=a\ secret psql`, want: "command (hash)"},
