@@ -14,7 +14,7 @@ func TestProbesGetOnlyTheirOwnTestCertificates(t *testing.T) {
 	control, spare := lifecycle.TestControl, lifecycle.TestSpare
 	want := map[string]struct{ samples, controls []lifecycle.TestUse }{
 		"stocked":   {controls: []lifecycle.TestUse{control}},
-		"offered":   {controls: []lifecycle.TestUse{control, spare}},
+		"offered":   {controls: []lifecycle.TestUse{spare, control}},
 		"completed": {samples: []lifecycle.TestUse{spare}, controls: []lifecycle.TestUse{control}},
 		"ended":     {},
 	}

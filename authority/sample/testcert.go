@@ -64,7 +64,8 @@ func (s *search) addTests(set *Set, ca *caKey, series *lifecycle.TestSeries, acc
 			}
 		}
 		set.Controls = s.appendTest(set.Controls, ca, control)
-		set.Controls = s.appendTest(set.Controls, ca, offered)
+		// A slow probe must reach the spares of all CA keys before the cluster revokes them.
+		set.Controls = append(s.appendTest(nil, ca, offered), set.Controls...)
 	}
 }
 

@@ -148,9 +148,9 @@ func (r *round) offerTestControls(ctx context.Context) error {
 		if err := r.offerControl(ctx, control, r.controlRepeats()); err != nil {
 			return err
 		}
-	}
-	if len(r.acceptedControls) > 0 {
-		r.reportAcceptances()
+		if r.verdicts[control].isAcceptance() {
+			r.reportAcceptances()
+		}
 	}
 	return nil
 }
@@ -323,7 +323,8 @@ func (r *round) refusesAllControlsOf(kid string) bool {
 	return offered && !slices.Contains(r.report.Controls, kid)
 }
 
-// offerWithdrawn runs last and only logs its errors, so that it cannot change the result for a revocation.
+// offerWithdrawn runs last and only logs its errors, so that only an accepted forgery can change the result
+// for a revocation.
 func (r *round) offerWithdrawn(ctx context.Context, samples []wire.Sample) {
 	items, err := verifyAll(r.purpose, samples)
 	items = slices.DeleteFunc(items, func(it *item) bool { return r.acceptedTokens[it.KID] })
@@ -342,6 +343,7 @@ func (r *round) offerWithdrawn(ctx context.Context, samples []wire.Sample) {
 			r.details.WithdrawnRejected = append(r.details.WithdrawnRejected, it.KID)
 		}
 	}
+	r.noteForgery(err)
 	if err != nil && ctx.Err() == nil {
 		r.config.Log.Warn("cannot probe with the withdrawn keys", "err", printable(err.Error()))
 	}

@@ -231,7 +231,15 @@ func (p *probeSchedule) interrupt() {
 // isObsolete reports whether to cancel an endpoint's round. Only the round of a CA may outlast a change;
 // see endpoint.current. The caller holds p.mu.
 func (p *probeSchedule) isObsolete(e *endpoint) bool {
-	return e.round.input != p.input && (e.abandoned < maxAbandoned || p.hasKeyControls)
+	return e.round.input != p.input && (e.abandoned < maxAbandoned || p.hasKeyControls || hasNewTest(e.round.samples, p.samples))
+}
+
+// hasNewTest reports whether the cluster has offered a test certificate since a round began. It revokes that
+// one after a minute, so it cannot wait for the end of a slow round.
+func hasNewTest(before, now *wire.Samples) bool {
+	return slices.ContainsFunc(now.Controls, func(control wire.Sample) bool {
+		return control.Test && !slices.ContainsFunc(before.Controls, func(c wire.Sample) bool { return c.SampleID == control.SampleID })
+	})
 }
 
 // cancelRounds cancels the running rounds that match, and waits for their end.

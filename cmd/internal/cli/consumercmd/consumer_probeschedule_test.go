@@ -241,6 +241,27 @@ func TestSlowProbeDuringContinuousRevocations(t *testing.T) {
 	})
 }
 
+func TestNewTestCertificateInterruptsASlowRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newProbingAgent(t, lifecycle.ForCertificate, takes(10*time.Minute, rejectsOld))
+		a.files.reload, a.samples.TestIdentity = nil, "probe"
+		go a.reporter.run(t.Context())
+		for version := range uint64(maxAbandoned + 3) {
+			a.mustInstall(version)
+			time.Sleep(7 * time.Second)
+		}
+		before := a.probeCount()
+		a.locked(func() {
+			a.samples.Digest = "2"
+			a.samples.Controls = append(slices.Clone(a.samples.Controls), wire.Sample{SampleID: wire.SampleID{KID: "new", Serial: "01"}, Test: true})
+		})
+		time.Sleep(2 * testPollInterval)
+		if got := a.probeCount(); before != maxAbandoned+1 || got != before+1 {
+			t.Errorf("%d rounds before the new test certificate and %d after it, want %d and one more", before, got, maxAbandoned+1)
+		}
+	})
+}
+
 func TestWhichEndpointsDelayARotation(t *testing.T) {
 	down := wire.EndpointReport{Result: wire.ProbeReport{Inconclusive: "down"}}
 	for name, c := range map[string]struct {
