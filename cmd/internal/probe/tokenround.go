@@ -264,21 +264,22 @@ func (p *Prober) recordAcceptance(t *testToken) {
 	p.tokens.record(p.Target(), func(h *tokenHistory) {
 		h.Accepted[t.claims.ID] = true
 		h.kids[t.kid] = true
+		h.acceptsForgery = false
 		h.noteAcceptedAge(t)
 	})
 }
 
 // offerRenewed reports whether the service has accepted all tokens. It stops at the first that it does not,
 // which may have caused a download. It may run during a round.
-func (p *Prober) offerRenewed(ctx context.Context, tokens []*testToken) bool {
+func (p *Prober) offerRenewed(ctx context.Context, tokens []*testToken) (bool, error) {
 	for _, t := range tokens {
 		v, err := p.offerToken(ctx, t)
 		if err == nil && v.isAcceptance() {
 			v, err = p.confirmToken(ctx, t, renewalRepeats-1)
 		}
 		if err != nil || !v.isAcceptance() {
-			return false
+			return false, err
 		}
 	}
-	return true
+	return true, nil
 }

@@ -46,6 +46,7 @@ type TokenStore struct {
 	active    []string        // the kids that signed at the last request
 	seen      map[string]bool // the kids that have had a token
 	endpoints map[string]*tokenHistory
+	forgeries int                // how often a renewal has found that an endpoint began to accept forgeries
 	save      func([]byte) error // may be nil
 	saveFails bool
 }
@@ -60,9 +61,10 @@ type tokenHistory struct {
 	// RejectedAges has the age of each revoked key's token when the service began to reject it, by jti.
 	RejectedAges map[string]time.Duration `json:"rejected_ages,omitempty"`
 
-	kids       map[string]bool // of which it has accepted a token
-	isRenewing bool
-	renewAt    time.Time
+	kids           map[string]bool // of which it has accepted a token
+	acceptsForgery bool            // at a renewal, and it has not rejected one since
+	isRenewing     bool
+	renewAt        time.Time
 }
 
 // savedTokens is the content of the file in which a TokenStore outlasts a restart.
@@ -130,7 +132,8 @@ func (s *TokenStore) changed() {
 	s.saveFails = err != nil
 }
 
-// Digest changes when a trusted key pair gets its first token, which makes another round worthwhile.
+// Digest changes when another round is necessary: a trusted key pair has got its first token, or an endpoint
+// has accepted a forgery outside a round.
 func (s *TokenStore) Digest(samples *wire.Samples) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,10 +143,10 @@ func (s *TokenStore) Digest(samples *wire.Samples) string {
 			n++
 		}
 	}
-	if n == 0 {
+	if n == 0 && s.forgeries == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" %d tokens", n)
+	return fmt.Sprintf(" %d tokens, %d forgeries", n, s.forgeries)
 }
 
 // Refresh drops the expired tokens, and obtains new ones if that is due. It only logs errors, because a round
@@ -313,9 +316,14 @@ func (s *TokenStore) OfferRenewed(ctx context.Context, controls []wire.Sample) {
 		}
 		h.isRenewing = true
 		s.renewals.Go(func() {
-			ok := p.offerRenewed(ctx, renewed)
+			ok, err := p.offerRenewed(ctx, renewed)
+			_, isForgery := errors.AsType[forgeryError](err)
 			s.record(p.Target(), func(h *tokenHistory) {
 				h.isRenewing = false
+				if isForgery && !h.acceptsForgery {
+					h.acceptsForgery = true
+					s.forgeries++
+				}
 				if !ok {
 					h.renewAt = time.Now().Add(renewalRetryDelay)
 				}

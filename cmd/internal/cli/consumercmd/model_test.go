@@ -71,6 +71,12 @@ func TestVerifierModel(t *testing.T) {
 	}
 }
 
+// In this history, the agent first meets a forgery's acceptance while it offers a renewed test JWT.
+func TestVerifierModelWithAForgeryBetweenRounds(t *testing.T) {
+	const seed = 2977
+	playSeed(t, seed, setupOf(seed), map[string]int{})
+}
+
 // In these histories, a service accepts more certificates than one round offers, and then their CA is revoked.
 func TestVerifierModelAtTheSampleLimit(t *testing.T) {
 	for _, seed := range []uint64{7048, 8586} {
@@ -461,6 +467,16 @@ func (w *world) reloadListeners() {
 }
 
 func (w *world) probeAndReport() {
+	acceptedForgery := func(l *listener) bool { return l.acceptedForgery }
+	before := w.anyListener(acceptedForgery)
+	w.reportAllRounds()
+	if !before && w.anyListener(acceptedForgery) { // outside a round, the agent acts on that at its next poll
+		w.pass(testPollInterval)
+		w.reportAllRounds()
+	}
+}
+
+func (w *world) reportAllRounds() {
 	w.report()
 	for w.awaitRound() {
 		w.report()
