@@ -26,7 +26,7 @@ var acceptsEmpty = []string{
 	// The default grants nothing, and scripts pass '' to select it.
 	"--cn", "--organization", "sign --format", "key list --purpose",
 	// The help describes ''.
-	"issuer set --acme", "issuer set --acme-challenges", "issuer set --acme-terms",
+	"issuer set --acme", "issuer set --acme-challenges", "issuer set --acme-terms", "consumer register --probe-as",
 }
 
 // TestEmptyFlagValues gives every flag of every command the values that an unset variable leaves.
