@@ -55,12 +55,24 @@ func ShareLimits(probers ...*Prober) {
 func (p *pacer) reserve() time.Duration {
 	p.service.mu.Lock()
 	defer p.service.mu.Unlock()
-	var delay time.Duration
-	if times := p.service.times; len(times) >= maxUnknownKIDs {
-		delay = max(paceWindow-time.Since(times[len(times)-maxUnknownKIDs]), 0)
-	}
+	delay := p.service.delay()
 	p.add(time.Now().Add(delay))
 	return delay
+}
+
+// delay returns how long the next request would have to wait.
+func (p *pacer) delay() time.Duration {
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	return p.service.delay()
+}
+
+// delay requires l.mu.
+func (l *downloadLog) delay() time.Duration {
+	if len(l.times) < maxUnknownKIDs {
+		return 0
+	}
+	return max(paceWindow-time.Since(l.times[len(l.times)-maxUnknownKIDs]), 0)
 }
 
 // record records a request that does not wait.

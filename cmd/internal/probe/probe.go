@@ -67,7 +67,9 @@ type Prober struct {
 	pause   time.Duration // before the next SSH connection
 
 	pacer        pacer
-	rejectedKIDs map[string]bool // of the JWTs that an earlier round has shown to be rejected
+	rejectedKIDs map[string]bool    // of the JWTs that an earlier round has shown to be rejected
+	exposedKIDs  map[string]bool    // whose test token the service has accepted after the revocation
+	refusals     map[string]refusal // by kid
 
 	tokens *TokenStore
 
@@ -77,7 +79,8 @@ type Prober struct {
 // New validates the configuration. It does not connect.
 func New(ctx context.Context, c Config) (*Prober, error) {
 	c.Log = cmp.Or(c.Log, slog.Default())
-	p := &Prober{config: c, timeout: attemptTimeout, isLocal: isLoopback, sleep: sleep, rejectedKIDs: map[string]bool{}}
+	p := &Prober{config: c, timeout: attemptTimeout, isLocal: isLoopback, sleep: sleep, rejectedKIDs: map[string]bool{},
+		exposedKIDs: map[string]bool{}, refusals: map[string]refusal{}}
 	p.pacer = pacer{service: &downloadLog{probers: 1}, known: map[string]bool{}}
 	if (c.URL == "") == (strings.TrimSpace(c.Command) == "") {
 		return nil, errors.New("specify either --probe or --probe-exec")

@@ -99,7 +99,9 @@ func (t *testToken) verify(control *item, identity string) error {
 }
 
 // isValid reports whether a service whose clock is a little ahead would still take the token.
-func (t *testToken) isValid() bool { return time.Until(t.expiresAt) > maxClockSkew }
+func (t *testToken) isValid() bool { return t.isValidIn(0) }
+
+func (t *testToken) isValidIn(d time.Duration) bool { return time.Until(t.expiresAt)-d > maxClockSkew }
 
 // isFresh reports whether the token is in the first third of its lifetime.
 func (t *testToken) isFresh() bool { return time.Since(t.issuedAt) < t.expiresAt.Sub(t.issuedAt)/3 }

@@ -603,3 +603,47 @@ func TestEarlierRejectionDoesNotReplaceAnAcceptance(t *testing.T) {
 	service.set(func() { service.respond = identical401s })
 	check(t, cluster.round(t, p), "controls")
 }
+
+func TestStaleServiceLeavesRequestsForItsRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := simulateTokens(t, 3*time.Minute, "old1", "old2", "old3")
+		s.wait(t.Context(), 30*time.Second)
+		s.knows = "old"
+		s.replace("new1", "new2", "new3")
+		for delay := time.Second; delay <= 16*time.Second; delay *= 2 {
+			check(t, s.round(t, s.Prober), "accepted")
+			s.wait(t.Context(), delay)
+		}
+		if len(s.downloads) != 3 {
+			t.Errorf("%d downloads, want one for each new key pair", len(s.downloads))
+		}
+		s.knows = "new"
+		if r := s.round(t, s.Prober); len(r.Rejected) != 3 {
+			t.Errorf("got %+v", r)
+		}
+	})
+}
+
+// The limit allows 12 requests before the tokens expire: one for each key pair, and two more for three.
+func TestExpiringTokensOfExposedKeysComeFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := simulateTokens(t, 3*time.Minute, "old1", "old2", "old3", "old4", "old5", "old6")
+		s.replace("new")
+		s.knows = "old1" // the last sample
+		check(t, s.round(t, s.Prober), "accepted")
+		s.knows = "new"
+		s.wait(t.Context(), 100*time.Second)
+
+		began := time.Now()
+		var progress []wire.EndpointReport
+		e := s.Probe(t.Context(), s.samples, Hooks{Progress: func(e wire.EndpointReport) { progress = append(progress, e) }})
+		samples := s.samples.Samples
+		want := []wire.SampleID{samples[0].SampleID, samples[1].SampleID, samples[5].SampleID}
+		if !slices.Equal(e.Result.Rejected, want) || time.Since(began) > 0 {
+			t.Errorf("got %+v after %s, want the rejections %v", e, time.Since(began), want)
+		}
+		if len(progress) != 1 || progress[0].Pending || len(progress[0].Result.Controls) != 1 || len(progress[0].Result.Rejected) > 0 {
+			t.Errorf("the progress is %+v, want only the accepted control", progress)
+		}
+	})
+}

@@ -37,19 +37,36 @@ func (r *round) runWithTokens(ctx context.Context, s *wire.Samples) error {
 		r.tokenRefusal = err
 		return r.run(ctx)
 	}
-	useExpired := len(controls) == 0
-	if err == nil && !useExpired {
-		useExpired, err = r.distinguishesExpiry(ctx, controls[0].kid)
+	useExpired := false
+	if err == nil {
+		useExpired, err = r.mayUseExpired(ctx, controls)
 	}
 	if err == nil && useExpired {
 		return r.run(ctx)
 	}
 	r.stopped = true
-	if err == nil {
+	switch {
+	case err != nil:
+	case len(controls) == 0:
+		err = r.tokenRefusal
+	default:
 		err = r.decideByTokens(ctx, samples, controls)
 	}
 	r.noteForgery(err)
 	return err
+}
+
+// mayUseExpired reports whether expired samples may show something. It finds that out with a key that the
+// service has just accepted, so that a stale service does not use up the requests that its repair will need.
+func (r *round) mayUseExpired(ctx context.Context, controls []*testToken) (bool, error) {
+	if len(controls) > 0 {
+		return r.distinguishesExpiry(ctx, r.controls[slices.IndexFunc(r.controls, func(c *item) bool { return c.KID == controls[0].kid })])
+	}
+	n := slices.IndexFunc(r.samples, func(it *item) bool { return r.acceptedTokens[it.KID] })
+	if n < 0 || r.tokenRefusal == nil {
+		return true, nil
+	}
+	return r.distinguishesExpiry(ctx, r.samples[n])
 }
 
 // offerTokens offers each sample once, and returns the controls that the service accepts.
@@ -67,12 +84,14 @@ func (r *round) offerTokens(ctx context.Context, samples []*tokenSample) ([]*tes
 
 // decideByTokens repeats the samples, and reports those that the service has rejected every time.
 func (r *round) decideByTokens(ctx context.Context, samples []*tokenSample, controls []*testToken) error {
-	offers := max(min(maxBatchRequests/max(len(samples), 1), maxUnknownKIDs)-1, minTokenRejections)
-	provable := slices.DeleteFunc(slices.Clone(samples), func(t *tokenSample) bool { return !t.wasAccepted || r.rejectedKIDs[t.kid] })
-	for n := 2; n <= offers; n++ {
-		if err := r.offerTokenSamples(ctx, provable, n); err != nil {
-			return err
-		}
+	for _, t := range controls {
+		r.report.Controls = append(r.report.Controls, t.kid)
+	}
+	if r.hooks.Progress != nil { // the repeats can take minutes, during which an earlier error would be shown
+		r.hooks.Progress(r.result())
+	}
+	if err := r.repeatTokenSamples(ctx, samples); err != nil {
+		return err
 	}
 
 	// The service may have stopped, or begun to refuse everything, since the controls.
@@ -87,11 +106,38 @@ func (r *round) decideByTokens(ctx context.Context, samples []*tokenSample, cont
 	case !v.isAcceptance():
 		return fmt.Errorf("the service accepted a test token, and then refused one of the same key (%s)", v.response)
 	}
-	for _, t := range controls {
-		r.report.Controls = append(r.report.Controls, t.kid)
-	}
 	for _, sample := range samples {
 		if err := r.concludeToken(ctx, sample, control); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repeatTokenSamples gives one sample after another the offers that it needs, because the tokens may expire
+// before the limit allows that for all. Only then does any get more.
+func (r *round) repeatTokenSamples(ctx context.Context, samples []*tokenSample) error {
+	var exposed, others []*tokenSample
+	for _, sample := range samples {
+		switch {
+		case !sample.wasAccepted || r.rejectedKIDs[sample.kid]:
+		case r.exposedKIDs[sample.kid]:
+			exposed = append(exposed, sample)
+		default:
+			others = append(others, sample)
+		}
+	}
+	provable := slices.Concat(exposed, others)
+	for _, sample := range provable {
+		for n := 2; n <= minTokenRejections; n++ {
+			if err := r.offerTokenSamples(ctx, []*tokenSample{sample}, n); err != nil {
+				return err
+			}
+		}
+	}
+	offers := min(maxBatchRequests/max(len(samples), 1), maxUnknownKIDs) - 1
+	for n := minTokenRejections + 1; n <= offers; n++ {
+		if err := r.offerTokenSamples(ctx, provable, n); err != nil {
 			return err
 		}
 	}
@@ -112,10 +158,11 @@ func (r *round) tokenSamples(s *wire.Samples) (samples []*tokenSample) {
 	return samples
 }
 
-// offerTokenSamples offers each sample once more, unless it has had n offers or is decided.
+// offerTokenSamples offers each sample once more, unless it has had n offers, is decided, or would expire
+// before the limit allows the request.
 func (r *round) offerTokenSamples(ctx context.Context, samples []*tokenSample, n int) error {
 	for _, sample := range samples {
-		if sample.offers >= n || sample.isAccepted || !sample.isValid() {
+		if sample.offers >= n || sample.isAccepted || !sample.isValidIn(r.pacer.delay()) {
 			continue
 		}
 		sample.offers++
@@ -149,6 +196,7 @@ func (r *round) acceptToken(sample *tokenSample) {
 		r.details.WithdrawnAccepted = append(r.details.WithdrawnAccepted, sample.kid)
 		return
 	}
+	r.exposedKIDs[sample.kid] = true
 	r.report.Accepted = append(r.report.Accepted, wire.SampleID{KID: sample.kid})
 	r.reportAcceptances()
 }
@@ -164,6 +212,9 @@ func (r *round) concludeToken(ctx context.Context, sample *tokenSample, control 
 	}
 	if err := r.ruleOutAge(ctx, sample, control); err != nil {
 		if sample.isWithdrawn { // it must not change the result for a revocation
+			return nil
+		}
+		if !sample.isValid() && !errors.Is(err, errLimitsAge) { // no later round can help, so keep the other results
 			return nil
 		}
 		return err
@@ -186,10 +237,7 @@ func (r *round) offerTokenControls(ctx context.Context) (accepted []*testToken, 
 			continue
 		}
 		t := valid[len(valid)-1]
-		v, err := r.offerPacedToken(ctx, t, true)
-		if err == nil && v.isAcceptance() {
-			v, err = r.confirmToken(ctx, t, repeats-1)
-		}
+		v, err := r.offerTokenControl(ctx, t)
 		switch {
 		case err != nil:
 			return nil, err
@@ -208,6 +256,29 @@ func (r *round) offerTokenControls(ctx context.Context) (accepted []*testToken, 
 	return accepted, nil
 }
 
+// A refusal is the last response to a trusted key pair's token, if that was not an acceptance.
+type refusal struct {
+	verdict
+	at time.Time
+}
+
+// offerTokenControl repeats a refused token only once a minute while the service accepts a revoked key. Such a
+// service is probed often, and each refusal uses a request that its repair will need.
+func (r *round) offerTokenControl(ctx context.Context, t *testToken) (verdict, error) {
+	if last, ok := r.refusals[t.kid]; ok && len(r.report.Accepted) > 0 && time.Since(last.at) < paceWindow {
+		return last.verdict, nil
+	}
+	delete(r.refusals, t.kid)
+	v, err := r.offerPacedToken(ctx, t, true)
+	if err == nil && v.isAcceptance() {
+		v, err = r.confirmToken(ctx, t, repeats-1)
+	}
+	if err == nil && !v.isAcceptance() {
+		r.refusals[t.kid] = refusal{v, time.Now()}
+	}
+	return v, err
+}
+
 // offerPacedToken is offerToken within the limit on kids that the service may not know.
 func (r *round) offerPacedToken(ctx context.Context, t *testToken, isControl bool) (verdict, error) {
 	if isControl && r.pacer.known[t.kid] {
@@ -224,11 +295,10 @@ func (r *round) offerPacedToken(ctx context.Context, t *testToken, isControl boo
 	return v, err
 }
 
-// distinguishesExpiry reports whether the service responds to the expired control of a key that it has
+// distinguishesExpiry reports whether the service responds to the expired JWT of a key that it has
 // differently than to a forgery. Otherwise its responses to expired samples show nothing.
-func (r *round) distinguishesExpiry(ctx context.Context, kid string) (bool, error) {
-	control := r.controls[slices.IndexFunc(r.controls, func(c *item) bool { return c.KID == kid })]
-	offer, err := r.unpaced(ctx, control)
+func (r *round) distinguishesExpiry(ctx context.Context, expired *item) (bool, error) {
+	offer, err := r.unpaced(ctx, expired)
 	var v verdict
 	if err == nil {
 		v, err = offer(ctx)
