@@ -21,7 +21,8 @@ type Endpoint struct {
 
 	AcceptedControls []ProbedSample // certificates
 	AcceptsForgery   bool
-	Pending          bool // the probe is still running, so only its acceptances count
+	Untestable       []string // revoked kids for which the agent has no test JWT left
+	Pending          bool     // the probe is still running, so only its acceptances count
 }
 
 func (e *Endpoint) isConclusive() bool {
@@ -52,7 +53,7 @@ func checkEndpoints(v *state.View, endpoints []Endpoint) error {
 			return invalid("the probe reports the endpoint %q twice", e.Target)
 		case e.Result.hasEndpoints():
 			return invalid("the result of an endpoint cannot have endpoints")
-		case max(e.Result.longestList(), len(e.AcceptedControls)) > lifecycle.MaxReportItems:
+		case max(e.Result.longestList(), len(e.AcceptedControls), len(e.Untestable)) > lifecycle.MaxReportItems:
 			return invalid("a probe can report at most %d samples and controls", lifecycle.MaxReportItems)
 		}
 		seen[e.Target] = true
@@ -138,6 +139,7 @@ func (r *roundReader) endpointRound(e *Endpoint) (*state.EndpointRound, error) {
 		return nil, err
 	}
 	round.Target, round.AcceptsForgery, round.Pending = e.Target, e.AcceptsForgery, e.Pending
+	round.Untestable = filter(e.Untestable, func(kid string) bool { return r.view.VersionByKID(kid) != nil })
 	if e.Pending { // the service may have accepted these before it got the reported files
 		round.Accepted = slices.DeleteFunc(round.Accepted, func(causes state.SampleCauses) bool { return causes[0].Test })
 	}

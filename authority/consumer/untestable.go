@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,8 +14,8 @@ import (
 // WhyUntestable explains why a machine cannot become tested for a revocation. It returns "" if the
 // cluster has the samples for that, or an automatic test is coming.
 func (s *Service) WhyUntestable(ctx context.Context, v *state.View, r state.Revoked, m state.Verifier) (string, error) {
-	if r.Untestable != "" {
-		return r.Untestable, nil
+	if why := cmp.Or(r.Untestable, m.Untestable); why != "" {
+		return why, nil
 	}
 	if slices.Contains(v.SiblingIssuers(r), m.Key) {
 		return fmt.Sprintf("a consumer of another CA under the same root gets no samples of %s, unless it is registered for that too", r.Key), nil

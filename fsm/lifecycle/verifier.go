@@ -82,6 +82,10 @@ type ProbedEndpoint struct {
 	RemovedIndex uint64 `cbor:"7,keyasint,omitempty" json:",omitempty"`
 	// WasAlone means that the machine probed nothing else when this endpoint was removed.
 	WasAlone bool `cbor:"8,keyasint,omitempty" json:",omitempty"`
+
+	// Untestable lists the revoked kids for which the last conclusive round needed a test JWT, and had none.
+	// It shares the limit of Valid, which only a CA uses.
+	Untestable []string `cbor:"9,keyasint,omitempty" json:",omitempty"`
 }
 
 // IsRemoved reports whether the agent no longer probes the endpoint.
@@ -162,7 +166,7 @@ func (r *VerifierReport) checkEndpoints() error {
 	}
 	limit, seen := MaxEndpointItems(len(r.Endpoints)), map[string]bool{}
 	for _, e := range r.Endpoints {
-		if err := cmp.Or(CheckProbeTarget(e.Target), e.Result.check(limit), checkItemCount(len(e.Valid), limit), checkSerials(e.Valid)); err != nil {
+		if err := cmp.Or(CheckProbeTarget(e.Target), e.Result.check(limit), checkItemCount(len(e.Valid)+len(e.Untestable), limit), checkSerials(e.Valid)); err != nil {
 			return err
 		}
 		if seen[e.Target] {

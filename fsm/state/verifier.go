@@ -30,6 +30,8 @@ type Verifier struct {
 	Unrepeated    bool            // it was tested, but its probe no longer has a certificate to repeat that
 	NeverAccepted bool            // it rejected a later revocation, but was never seen to accept that certificate
 	Endpoints     []EndpointState // see View.AddEndpoints
+
+	Untestable string // why its probe has given up; "" if it has not
 }
 
 // Verifiers returns the state of every machine that may have trusted what is revoked, by consumer
@@ -390,6 +392,9 @@ func (t *trustCheck) machine(c *lifecycle.Consumer, row *lifecycle.Confirmation,
 		m.State, m.Detail = lifecycle.VerifierExcused, "it was retired"
 	case verifier.Deleted:
 		m.State, m.Detail = lifecycle.VerifierExcused, "it is ephemeral, and its report has expired"
+	}
+	if r.LacksTestToken && m.State != lifecycle.VerifierExcused {
+		m.Untestable = verifier.NoTestToken
 	}
 	return m, presence
 }

@@ -210,7 +210,7 @@ func (c *call) probeOf(key lifecycle.KeyID, in *wire.ProbeReport) *consumer.Prob
 	}
 	for _, e := range in.Endpoints {
 		p.Endpoints = append(p.Endpoints, consumer.Endpoint{Target: e.Target, Result: *c.probeOf(key, &e.Result),
-			AcceptedControls: samples(e.AcceptedControls), AcceptsForgery: e.AcceptsForgery, Pending: e.Pending})
+			AcceptedControls: samples(e.AcceptedControls), AcceptsForgery: e.AcceptsForgery, Untestable: resolve(e.Untestable), Pending: e.Pending})
 	}
 	return p
 }

@@ -50,6 +50,8 @@ type EndpointReport struct {
 	AcceptedControls []SampleID `json:"accepted_controls,omitempty"`
 	// AcceptsForgery means that the service accepted a forged signature or a self-signed certificate.
 	AcceptsForgery bool `json:"accepts_forgery,omitempty"`
+	// Untestable are revoked kids that only a test JWT could decide, and of which no accepted one is left.
+	Untestable []string `json:"untestable,omitempty"`
 
 	// Pending means that the probe of the reported files is still running, or is paused. Result then has at
 	// most Inconclusive and Accepted. Earlier results stand, and the probe has not failed.

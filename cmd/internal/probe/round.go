@@ -42,6 +42,7 @@ func (p *Prober) Probe(ctx context.Context, s *wire.Samples, hooks Hooks) wire.E
 	if err != nil {
 		r.report = wire.ProbeReport{Accepted: r.report.Accepted, Inconclusive: printable(err.Error())}
 		r.details = wire.ProbeDetails{WithdrawnAccepted: r.details.WithdrawnAccepted}
+		r.untestable = nil
 	}
 	if s.Extended && !r.stopped {
 		r.offerWithdrawn(ctx, s.Withdrawn)
@@ -72,6 +73,7 @@ type round struct {
 	acceptedTokens   map[string]bool // the revoked and withdrawn kids whose test token the service has accepted
 	rejectedTokens   int             // these requests count toward the first batch
 	tokenRefusal     error           // why a test token was not accepted; may be nil
+	untestable       []string        // see wire.EndpointReport
 	report           wire.ProbeReport
 	details          wire.ProbeDetails
 	acceptedControls []wire.SampleID
@@ -80,7 +82,7 @@ type round struct {
 
 // result returns what the round has shown. The round only appends to its lists, so they can be shared.
 func (r *round) result() wire.EndpointReport {
-	e := wire.EndpointReport{Target: r.Target(), Result: r.report, AcceptedControls: r.acceptedControls, AcceptsForgery: r.acceptsForgery}
+	e := wire.EndpointReport{Target: r.Target(), Result: r.report, AcceptedControls: r.acceptedControls, AcceptsForgery: r.acceptsForgery, Untestable: r.untestable}
 	if r.extended {
 		e.Result.Details = new(r.details)
 	}

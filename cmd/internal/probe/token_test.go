@@ -642,7 +642,10 @@ func TestExpiringTokensOfExposedKeysComeFirst(t *testing.T) {
 		if !slices.Equal(e.Result.Rejected, want) || time.Since(began) > 0 {
 			t.Errorf("got %+v after %s, want the rejections %v", e, time.Since(began), want)
 		}
-		if len(progress) != 1 || progress[0].Pending || len(progress[0].Result.Controls) != 1 || len(progress[0].Result.Rejected) > 0 {
+		if want := []string{samples[2].KID, samples[3].KID, samples[4].KID}; !slices.Equal(e.Untestable, want) {
+			t.Errorf("untestable: %v, want %v", e.Untestable, want)
+		}
+		if len(progress) != 1 || progress[0].Pending || len(progress[0].Result.Controls) != 1 || len(progress[0].Result.Rejected)+len(progress[0].Untestable) > 0 {
 			t.Errorf("the progress is %+v, want only the accepted control", progress)
 		}
 	})

@@ -87,6 +87,7 @@ func (r *round) decideByTokens(ctx context.Context, samples []*tokenSample, cont
 	for _, t := range controls {
 		r.report.Controls = append(r.report.Controls, t.kid)
 	}
+	r.untestable = r.untestableKIDs(samples)
 	if r.hooks.Progress != nil { // the repeats can take minutes, during which an earlier error would be shown
 		r.hooks.Progress(r.result())
 	}
@@ -111,7 +112,21 @@ func (r *round) decideByTokens(ctx context.Context, samples []*tokenSample, cont
 			return err
 		}
 	}
+	r.untestable = r.untestableKIDs(samples)
 	return nil
+}
+
+// untestableKIDs returns the undecided revoked kids that have no accepted token for another offer.
+func (r *round) untestableKIDs(samples []*tokenSample) (kids []string) {
+	for _, revoked := range r.samples {
+		hasToken := slices.ContainsFunc(samples, func(t *tokenSample) bool {
+			return t.kid == revoked.KID && (t.isAccepted || (t.wasAccepted && t.isValidIn(r.pacer.delay())))
+		})
+		if !hasToken && !slices.Contains(r.report.Rejected, revoked.SampleID) {
+			kids = append(kids, revoked.KID)
+		}
+	}
+	return kids
 }
 
 // repeatTokenSamples gives one sample after another the offers that it needs, because the tokens may expire

@@ -105,6 +105,9 @@ func TestStateOfEndpoints(t *testing.T) {
 	good, bad := rejecting(ofKey), accepting(ofKey)
 	mixed, acceptsAndFails := good, failing
 	mixed.Accepted, acceptsAndFails.Accepted = causesOf(samples{otherKey}), causesOf(samples{otherKey})
+	noToken := rejecting()
+	noToken.Untestable = []string{"k"}
+	const noMore = "this revocation cannot be tested any more"
 	const neverAccepted = "loaded: it rejected another revoked certificate"
 	for name, c := range map[string]struct {
 		revoked Revocation
@@ -113,6 +116,11 @@ func TestStateOfEndpoints(t *testing.T) {
 		want    string // the start of "state: detail"
 	}{
 		"rejects the key":             {jwt, keys(), alone(good), "tested"},
+		"no test JWT":                 {jwt, keys(), alone(noToken), "loaded: " + noMore},
+		"no test JWT, without files":  {jwt, none(), alone(noToken), "silent: it reports no files, and " + noMore},
+		"no test JWT after accepting": {jwt, keys(), alone(bad, noToken), "trusts: the running service accepted the revoked key, and that cannot"},
+		"no test JWT after rejecting": {jwt, keys(), alone(good, noToken), "tested"},
+		"no test JWT, then a sample":  {jwt, keys(), alone(noToken, rejecting()), "loaded: its probe has not tested"},
 		"restarts":                    {jwt, keys(), alone(good, failing), "tested"},
 		"restarts, without files":     {jwt, none(), alone(good, failing), "tested"},
 		"restarts, with old files":    {jwt, keys(withKey), alone(good, failing), "trusts: it has the key"},

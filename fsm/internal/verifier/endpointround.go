@@ -27,6 +27,8 @@ type EndpointRound struct {
 
 	Valid     []lifecycle.ProbedSample // the certificates that the service accepted, whether or not they are revoked
 	Undecided []string                 // the CA keys whose test certificates it accepted just after their revocation
+
+	Untestable []string // see lifecycle.ProbedEndpoint
 }
 
 // An EndpointMerge turns the rounds of one report into the records of the machine's endpoints.
@@ -160,6 +162,11 @@ func (m EndpointMerge) update(e *lifecycle.ProbedEndpoint, observed EndpointRoun
 	e.Result = *result
 	e.Valid = newestValid(slices.Concat(observed.Valid, e.Valid), m.Now)
 	e.HasControl = round.HasControl
+	if round.isConclusive() {
+		e.Untestable = slices.DeleteFunc(slices.Clone(observed.Untestable), func(kid string) bool {
+			return containsSample(result.Rejected, lifecycle.ProbedSample{KID: kid})
+		})
+	}
 	e.AcceptsForgery = observed.AcceptsForgery || (e.AcceptsForgery && !round.isConclusive())
 	return &round
 }
@@ -261,6 +268,7 @@ func (m EndpointMerge) limitEndpoints(endpoints []lifecycle.ProbedEndpoint) []li
 	for n := range endpoints {
 		e, r := &endpoints[n], &endpoints[n].Result
 		e.Valid = first(e.Valid, most)
+		e.Untestable = first(e.Untestable, most-len(e.Valid))
 		r.Accepted, r.Rejected = first(r.Accepted, most), first(r.Rejected, most)
 		r.RefusedKeys, r.Withdrawn = first(r.RefusedKeys, most), first(r.Withdrawn, most)
 	}
@@ -269,7 +277,7 @@ func (m EndpointMerge) limitEndpoints(endpoints []lifecycle.ProbedEndpoint) []li
 
 // first returns at most n items, and nil instead of an empty list, as a decoded row has.
 func first[T any](list []T, n int) []T {
-	if len(list) == 0 {
+	if len(list) == 0 || n == 0 {
 		return nil
 	}
 	return list[:min(len(list), n)]

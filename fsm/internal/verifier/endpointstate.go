@@ -13,11 +13,15 @@ const unrepeatedLifetime = 2 * lifecycle.Day
 // shortTestTokenLifetime is what remains of a test JWT before its renewal, if the key's max_ttl is five minutes.
 const shortTestTokenLifetime = 3 * lifecycle.Minute
 
+// NoTestToken explains Result.LacksTestToken.
+const NoTestToken = "the service's 401s all look alike, and no unexpired test JWT that it had accepted is left for a revoked key pair; " +
+	"errors that distinguish an expired token from a bad signature would allow the test, and a longer max_ttl leaves more time for the next"
+
 // LessSafe combines the results for two endpoints or key pairs of one machine. It prefers a if they have the
-// same state.
+// same state, unless only b is final.
 func LessSafe(a, b Result) Result {
 	least := a
-	if !b.State.AtLeast(a.State) {
+	if !b.State.AtLeast(a.State) || (b.State == a.State && b.LacksTestToken && !a.LacksTestToken) {
 		least = b
 	}
 	least.TestedAt = min(a.TestedAt, b.TestedAt)
@@ -51,14 +55,19 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 	probe, hasFiles := &e.Result, row.Reported().Files != lifecycle.NoFiles
 	accepted := slices.ContainsFunc(probe.Accepted, r.isMissedWith)
 	proof, isProven := r.proofOf(probe.Rejected, now)
+	lacksToken := r.revokesKey() && slices.Contains(e.Untestable, r.KID)
+	retire := "chancery consumer retire " + row.Consumer + " --instance " + row.Instance + " --comment TEXT"
 	switch {
 	case accepted && e.IsRemoved():
 		return trusts(r.acceptanceText() + ", and is no longer probed: probe it again, or retire the machine")
 	case accepted && probe.Inconclusive != "":
 		return trusts(r.acceptanceText() + ", and its last probe is inconclusive: " + probe.Inconclusive)
+	case accepted && lacksToken:
+		result := withoutTestToken(trusts(r.acceptanceText() + ", and that"))
+		result.Detail += "; if it is fixed: " + retire
+		return result
 	case accepted && r.mayLackTestToken(e, now):
-		return trusts(r.acceptanceText() + "; if it is fixed, but its 401s all look alike and the test JWT has expired, no probe can show that: " +
-			"chancery consumer retire " + row.Consumer + " --instance " + row.Instance + " --comment TEXT")
+		return trusts(r.acceptanceText() + "; if it is fixed, but its 401s all look alike and the test JWT has expired, no probe can show that: " + retire)
 	case accepted:
 		return trusts(r.acceptanceText())
 	case files.State == lifecycle.VerifierTrusts && (hasFiles || !isProven):
@@ -77,12 +86,23 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 		return loaded("its probe is inconclusive: " + probe.Inconclusive)
 	case !r.isTestable(row.Consumer):
 		return files
+	case lacksToken && files.State == lifecycle.VerifierLoaded:
+		return withoutTestToken(loaded("this revocation"))
+	case lacksToken && !hasFiles:
+		return withoutTestToken(silent("it reports no files, and this revocation"))
 	case files.State == lifecycle.VerifierLoaded:
 		return loaded(whyUnproven(e))
 	case !hasFiles:
 		return silent("it reports no files, and " + whyUnproven(e))
 	}
 	return files
+}
+
+// withoutTestToken completes a result whose detail ends with what cannot be tested.
+func withoutTestToken(r Result) Result {
+	r.Detail += " cannot be tested any more: " + NoTestToken
+	r.LacksTestToken = true
+	return r
 }
 
 // mayLackTestToken reports whether the JWT with which an endpoint could refute its acceptance may have expired.

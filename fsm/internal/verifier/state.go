@@ -58,6 +58,8 @@ type Result struct {
 	Unrepeated bool
 	// NeverAccepted means that the service rejected a later revocation on the list, which does not count.
 	NeverAccepted bool
+	// LacksTestToken means that the machine cannot become tested, for the reason NoTestToken.
+	LacksTestToken bool
 }
 
 func trusts(why string) Result { return Result{State: lifecycle.VerifierTrusts, Detail: why} }
