@@ -434,6 +434,8 @@ func (r *round) noControl() error {
 		return fmt.Errorf("the service refuses the test identity %.64s (%s): admit that name, and check the service's CAs and revocation lists", r.identity, r.verdicts[r.controls[0]].response)
 	case !r.purpose.HasSamples():
 		return fmt.Errorf("the service refuses every valid certificate, such as %s (%s): check its CAs and revocation lists", r.controls[0], r.verdicts[r.controls[0]].response)
+	case r.isPaced() && r.identity != "":
+		return errors.New("the agent has no test JWT yet, and the service responds to every expired one as to a forgery: the agent's log has the cause, such as an enrolment that awaits acceptance, and it asks again within five minutes")
 	case r.url == nil:
 		return errors.New("the command rejects every trusted key: it must exit with 0 for a valid signature, even of an expired JWT")
 	}

@@ -650,3 +650,11 @@ func TestExpiringTokensOfExposedKeysComeFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestIdentityWithoutTokens(t *testing.T) {
+	cluster := newTokenCluster("a")
+	_, p := serveTokens(t, cluster)
+	check(t, p.Run(t.Context(), cluster.samples), "the agent has no test JWT yet")
+	cluster.samples.TestIdentity = ""
+	check(t, p.Run(t.Context(), cluster.samples), "needs consumer register --probe-as")
+}

@@ -302,7 +302,7 @@ func TestFleetSpacesSampleRequests(t *testing.T) {
 
 func TestProbeWithoutControlNeedsFiles(t *testing.T) {
 	for _, hasFiles := range []bool{false, true} {
-		if err := (&outcome{new(wire.Confirmed), new(wire.ProbeReport), hasFiles}).check(); (err == nil) != hasFiles {
+		if err := (&outcome{new(wire.Confirmed), new(wire.ProbeReport), hasFiles, false}).check(); (err == nil) != hasFiles {
 			t.Errorf("with files: %t: got %v", hasFiles, err)
 		}
 	}

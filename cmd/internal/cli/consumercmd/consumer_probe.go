@@ -95,11 +95,11 @@ func isPending(p *wire.ProbeReport) bool {
 }
 
 // describeProbe names the endpoints that have failed, if there are several.
-func describeProbe(p *wire.ProbeReport) string {
+func describeProbe(p *wire.ProbeReport, hasTestIdentity bool) string {
 	var failures []string
 	for _, e := range p.Endpoints {
 		if len(p.Endpoints) > 1 && !passed(&e.Result) {
-			failures = append(failures, e.Target+": "+describeProbe(&e.Result))
+			failures = append(failures, e.Target+": "+describeProbe(&e.Result, hasTestIdentity))
 		}
 	}
 	var accepted []string
@@ -117,10 +117,16 @@ func describeProbe(p *wire.ProbeReport) string {
 		return "the verifier accepts what is revoked: " + strings.Join(accepted, ", ")
 	case p.Inconclusive != "":
 		return "inconclusive: " + p.Inconclusive
+	case len(p.Controls) == 0 && hasTestIdentity:
+		return "not tested: the cluster has no valid key or test certificate to offer yet"
 	case len(p.Controls) == 0:
 		return "not tested: the cluster has no valid key or certificate to offer as a control"
 	}
-	text := fmt.Sprintf("%d revoked samples rejected, %d trusted keys accepted", len(p.Rejected), len(p.Controls))
+	revoked := "samples"
+	if hasTestIdentity {
+		revoked = "keys or certificates"
+	}
+	text := fmt.Sprintf("%d revoked %s rejected, %d trusted keys accepted", len(p.Rejected), revoked, len(p.Controls))
 	if p.Details != nil && len(p.Details.RefusedKeys) > 0 {
 		text += fmt.Sprintf(", %d refused", len(p.Details.RefusedKeys))
 	}

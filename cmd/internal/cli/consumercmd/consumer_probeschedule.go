@@ -387,6 +387,11 @@ func (p *probeSchedule) complete(req *wire.ConfirmTrustSet) {
 	}
 }
 
+// hasTestIdentity is only for the reporter. p may be nil.
+func (p *probeSchedule) hasTestIdentity() bool {
+	return p != nil && p.samples != nil && p.samples.TestIdentity != ""
+}
+
 // acceptsTestCertificate reports whether an endpoint has accepted a revoked test certificate.
 func (p *probeSchedule) acceptsTestCertificate() bool {
 	return p.result != nil && slices.ContainsFunc(p.samples.Samples, func(s wire.Sample) bool {
@@ -411,7 +416,7 @@ func (p *probeSchedule) cannotTest(result *wire.ProbeReport, kid string) bool {
 	if result.Details == nil || slices.Contains(result.Controls, kid) || slices.Contains(result.Details.RefusedKeys, kid) {
 		return false
 	}
-	return p.samples != nil && p.samples.TestIdentity != "" && slices.ContainsFunc(p.samples.Controls, func(c wire.Sample) bool { return c.KID == kid })
+	return p.hasTestIdentity() && slices.ContainsFunc(p.samples.Controls, func(c wire.Sample) bool { return c.KID == kid })
 }
 
 func (p *probeSchedule) completeDetails(report *wire.ProbeReport, ended time.Time) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -300,5 +301,16 @@ func TestAcceptedTestTokenIsRetriedEveryMinute(t *testing.T) {
 				t.Errorf("%d rounds in an hour with the test identity %q", n, identity)
 			}
 		})
+	}
+}
+
+func TestProbeOfATestIdentityIsDescribedWithoutSamples(t *testing.T) {
+	for _, p := range []*wire.ProbeReport{{}, {Controls: []string{"k"}}} {
+		for _, hasTestIdentity := range []bool{false, true} {
+			text := describeProbe(p, hasTestIdentity)
+			if (strings.Contains(text, "sample") || strings.Contains(text, "control")) == hasTestIdentity {
+				t.Errorf("with a test identity: %t: got %q", hasTestIdentity, text)
+			}
+		}
 	}
 }

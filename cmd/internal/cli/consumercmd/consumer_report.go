@@ -153,7 +153,7 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	r.sent, r.retracted, r.epoch = state, false, max(r.epoch, done.Position.Epoch)
 	r.schedule(done, files.jwks != nil)
 	r.checkSetup(ctx, files.jwks != nil)
-	return &outcome{done, state.probe, r.files.out != ""}, nil
+	return &outcome{done, state.probe, r.files.out != "", r.probes.hasTestIdentity()}, nil
 }
 
 // errOutdated cancels a report that waits at a busy cluster.
@@ -277,7 +277,7 @@ type outcome struct {
 	*wire.Confirmed
 	Probe *wire.ProbeReport `json:"probe,omitempty"`
 
-	hasFiles bool
+	hasFiles, hasTestIdentity bool
 }
 
 // awaitsProbe reports whether a probe is still running, and nothing else is wrong.
@@ -292,7 +292,7 @@ func (o *outcome) check() error {
 		problems = append(problems, "--roots contains a revoked root: remove the certificate of "+strings.Join(o.RevokedRoots, ", ")+" from that file and from every other trust store")
 	}
 	if o.Probe != nil && (!passed(o.Probe) || len(o.Probe.Controls) == 0 && !o.hasFiles) {
-		problems = append(problems, "probe: "+describeProbe(o.Probe))
+		problems = append(problems, "probe: "+describeProbe(o.Probe, o.hasTestIdentity))
 	}
 	if len(problems) == 0 {
 		return nil
@@ -305,7 +305,7 @@ func (o *outcome) view() output.View {
 	v.Value = o
 	v.AddField("revoked roots", strings.Join(o.RevokedRoots, " "))
 	if o.Probe != nil {
-		v.AddField("probe", describeProbe(o.Probe))
+		v.AddField("probe", describeProbe(o.Probe, o.hasTestIdentity))
 	}
 	return v
 }

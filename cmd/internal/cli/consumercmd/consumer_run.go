@@ -357,7 +357,7 @@ func runConsumer(s *cmdutil.Session) error {
 		v.Summary.AddField("File", s.String("out"))
 		v.Summary.AddField("Revoked roots", strings.Join(result.RevokedRoots, " "))
 		if result.Probe != nil {
-			v.Summary.AddField("Probe", describeProbe(result.Probe))
+			v.Summary.AddField("Probe", describeProbe(result.Probe, result.hasTestIdentity))
 		}
 		if err != nil { // after NoTimeout, the session does not remove the check mark
 			v.Summary.Status = output.Warning

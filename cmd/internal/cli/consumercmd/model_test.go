@@ -492,7 +492,7 @@ func (w *world) report() {
 		w.broken("agent-reports", "%v", err)
 	}
 	if result != nil && result.Probe != nil {
-		w.logf("\t%s", describeProbe(result.Probe))
+		w.logf("\t%s", describeProbe(result.Probe, result.hasTestIdentity))
 	}
 }
 
