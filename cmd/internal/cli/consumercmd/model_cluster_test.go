@@ -49,6 +49,8 @@ type modelCluster struct {
 	signer *signing.Signer
 	api    http.Handler
 
+	consumers *consumer.Service
+
 	clockMu sync.Mutex // keeps two requests from both advancing the clock
 }
 
@@ -57,8 +59,8 @@ func newModelCluster(t *testing.T, log *ledgertest.Ledger) *modelCluster {
 	now := log.Clock().Now
 	c.signer = signing.New(signing.Config{Ledger: log, Lease: log, Store: c.store, Audit: noJournal{}, Clock: now, Elapsed: func() time.Duration { return 0 }})
 	service := authority.New(authority.Config{Ledger: log, Audit: noJournal{}, Clock: now, Logger: quiet})
-	consumers := consumer.New(consumer.Config{Ledger: log, Signer: c.signer, Audit: noJournal{}, Verifier: service.Verifier(), Clock: now, Log: quiet})
-	c.api = api.New(api.Config{Node: "n1", Service: service, Signer: c.signer, Consumers: consumers,
+	c.consumers = consumer.New(consumer.Config{Ledger: log, Signer: c.signer, Audit: noJournal{}, Verifier: service.Verifier(), Clock: now, Log: quiet})
+	c.api = api.New(api.Config{Node: "n1", Service: service, Signer: c.signer, Consumers: c.consumers,
 		TestTokens: &signing.TestTokenCollector{Signer: c.signer}, Clock: now, Logger: quiet}).Handler()
 	return c
 }

@@ -84,6 +84,35 @@ func TestVerifierModelAtTheSampleLimit(t *testing.T) {
 	}
 }
 
+func TestWaitEndsWithoutATestJWT(t *testing.T) {
+	for name, identical401s := range map[string]bool{"identical 401s": true, "distinct errors": false} {
+		t.Run(name, func(t *testing.T) {
+			slack := startSlack(t)
+			synctest.Test(t, func(t *testing.T) {
+				defer time.Sleep(time.Second) // lets the batchers' goroutines exit
+				w := newWorld(t, 1, setup{format: endpointsFormat, testIdentity: true, identical401s: identical401s}, slack, map[string]int{})
+				w.changeListener(w.listeners[0], correct, 0)
+				leaked := w.subject.leak()[0]
+				w.settle()
+				whyUntestable := func() string {
+					v := w.log.View()
+					revoked := v.RevokedVersions(jwtKey, []uint64{leaked.version})
+					return must(w.consumers.WhyUntestable(t.Context(), v, revoked, v.Verifiers(revoked, v.Clock())[0]))
+				}
+				if why := whyUntestable(); why != "" {
+					t.Fatalf("before the probe: %s", why)
+				}
+				w.pass(time.Hour)
+				w.runAgent()
+				m, why := w.machine(leaked), whyUntestable()
+				if strings.Contains(why, "max_ttl") != identical401s || strings.Contains(m.Detail, "cannot be tested any more") != identical401s {
+					t.Errorf("the machine is %s (%s), and the wait would end with %q", m.State, m.Detail, why)
+				}
+			})
+		})
+	}
+}
+
 // A setup is what does not change during a history.
 type setup struct {
 	format uint64
