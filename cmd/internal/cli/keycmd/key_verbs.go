@@ -83,7 +83,8 @@ func printRotated(s *cmdutil.Session, op *wire.Operation) error {
 	view := operation.Result(s, op)
 	waiting := !op.Plan && !op.Complete && op.Committed != nil && !op.Has(wire.Activated)
 	if !waiting || (s.Format != output.FormatTable && s.Format != output.FormatWide) {
-		if op.Has(wire.Activated) {
+		uncertified := len(op.Versions) > 0 && explainUncertified(s, view.Summary, op, op.Versions[0])
+		if op.Has(wire.Activated) && !uncertified {
 			view.Summary.AddSentence("It signs now.")
 		}
 		return s.Print(view)

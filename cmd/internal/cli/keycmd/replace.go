@@ -59,5 +59,11 @@ func replaceKey(s *cmdutil.Session) error {
 		levels = []string{level}
 	}
 	op, err := cmdutil.Call(s, cmdutil.WithName(s, (*client.Client).Replace, r), append(operation.WaitOptions(s, levels[0]), client.Patience(cmdutil.LeaderTimeout))...)
-	return operation.Finish(s, op, err, levels...)
+	return operation.FinishWith(s, func(op *wire.Operation) error { return printReplaced(s, op) }, op, err, levels...)
+}
+
+func printReplaced(s *cmdutil.Session, op *wire.Operation) error {
+	view := operation.Result(s, op)
+	explainUncertified(s, view.Summary, op, op.NewVersion)
+	return s.Print(view)
 }

@@ -138,7 +138,7 @@ func addStages(sum *output.Summary, op *wire.Operation) {
 	switch {
 	case op.Active == nil:
 	case op.NewVersion != 0 && op.Has(wire.Activated):
-		sum.AddSentence(fmt.Sprintf("Version %d signs now.", op.NewVersion))
+		sum.AddSentence(SignsNow(op.NewVersion))
 	case op.NewVersion != 0:
 		sum.Status = output.Waiting
 		sum.AddSentence(fmt.Sprintf("Version %d does not sign yet.", op.NewVersion))
@@ -158,6 +158,9 @@ func addStages(sum *output.Summary, op *wire.Operation) {
 		sum.AddSentence("The change is not on a CRL yet.")
 	}
 }
+
+// SignsNow returns the sentence about a replacement that is active.
+func SignsNow(version uint64) string { return fmt.Sprintf("Version %d signs now.", version) }
 
 // NotSigningYet ends the sentence of a new version that is not active. A command that knows the
 // reason replaces it.
