@@ -203,3 +203,14 @@ func mayEditConsumer(v *state.View, c Caller, keys []lifecycle.KeyID) error {
 	}
 	return nil
 }
+
+// registeredKeys returns the keys for which a change registers a consumer.
+func registeredKeys(body command.Body) []lifecycle.KeyID {
+	switch c := body.(type) {
+	case *command.RegisterConsumer:
+		return c.Consumer.Keys
+	case *command.UpdateConsumer:
+		return c.Consumer.Keys
+	}
+	return nil
+}

@@ -183,6 +183,9 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal, at lifecyc
 	if state.IsTeamLead(asker) && slices.ContainsFunc(access.Table, forTeams) {
 		verb = access.PrincipalTeam // authorizeReferences limits it to the team
 	}
+	if command.Kind(p.PlanKind) == command.KindRegisterConsumer {
+		verb = access.ConsumerEdit // a test identity needs the approvals of principal.write, but not its role
+	}
 	if d := access.Decide(asker, verb, p.Key); !d.Allowed {
 		return nil, &Denied{d.Why}
 	}
@@ -191,6 +194,9 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal, at lifecyc
 		return nil, fmt.Errorf("open the plan of %s: %w", p.ID, err)
 	}
 	if err := authorizeReferences(v, asker, body); err != nil {
+		return nil, err
+	}
+	if err := mayEditConsumer(v, Caller{Principal: p.RequestedBy}, registeredKeys(body)); err != nil {
 		return nil, err
 	}
 	if d, ok := body.(*command.ScheduleDestroy); ok {
