@@ -49,14 +49,19 @@ type revocationList struct {
 	revokedIndex   uint64              // the last change that it includes; 0 if it was not read yet
 	entries        []listedCertificate // newest first; replaced, never modified
 
-	untestable      string // why no probe can test one of the certificates
-	untestableUntil lifecycle.Instant
-
-	alsoForServersUntil lifecycle.Instant // see state.AlsoForServers
+	untestable     obstacle // for every consumer
+	alsoForServers obstacle // see state.AlsoForServers
 
 	// recent has the newest entries, because a status cache makes a test of one say nothing about the others.
 	// The last one may have no serial number, and then stands for all older ones.
 	recent []listedCertificate
+}
+
+// An obstacle is a revoked certificate that a probe cannot test.
+type obstacle struct {
+	why    string
+	serial string // "" if it is unknown
+	until  lifecycle.Instant
 }
 
 type listedCertificate struct {
@@ -214,7 +219,7 @@ func (r *listReader) addUntracked(serial lifecycle.RawSerial, row *lifecycle.Unt
 	}
 	r.add(serial, &row.CertRevocation, until)
 	if r.needsClassifying(until) {
-		r.classify(nil, until)
+		r.classify(nil, string(serial), until)
 	}
 }
 
@@ -249,7 +254,7 @@ func (r *listReader) addCertificate(row *lifecycle.Certificate) (err error) {
 	}
 	r.add(lifecycle.NewRawSerial(row.Serial[:]), row.Revocation, until)
 	if r.needsClassifying(until) {
-		r.classify(der, until)
+		r.classify(der, row.Serial.String(), until)
 	}
 	return nil
 }
@@ -272,15 +277,17 @@ func (r *listReader) banMattersUntil() lifecycle.Instant {
 }
 
 func (r *listReader) needsClassifying(until lifecycle.Instant) bool {
-	return r.whyUntestable != nil && until > r.list.untestableUntil
+	return r.whyUntestable != nil && until > r.list.untestable.until
 }
 
-func (r *listReader) classify(raw []byte, until lifecycle.Instant) {
-	if why := r.whyUntestable(raw); why == state.AlsoForServers {
-		r.list.alsoForServersUntil = max(r.list.alsoForServersUntil, until)
-	} else if why != "" {
-		r.list.untestable = why
-		r.list.untestableUntil = until
+func (r *listReader) classify(raw []byte, serial string, until lifecycle.Instant) {
+	found := obstacle{why: r.whyUntestable(raw), serial: serial, until: until}
+	switch {
+	case found.why == "":
+	case found.why != state.AlsoForServers:
+		r.list.untestable = found
+	case until > r.list.alsoForServers.until:
+		r.list.alsoForServers = found
 	}
 }
 

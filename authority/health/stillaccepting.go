@@ -250,7 +250,9 @@ func (a *Acceptance) check(key lifecycle.KeyID) {
 func (a *Acceptance) record(r state.Revoked, subject string) {
 	a.hasRevocations = true
 	hidden := a.isHidden(r.Key)
-	for _, m := range a.machines(r) {
+	machines, untestable := a.machines(r)
+	r.Untestable = untestable.why
+	for _, m := range machines {
 		if hidden { // the cause may contain the key's name
 			m.Detail = "your roles do not cover that CA"
 		}
@@ -260,6 +262,9 @@ func (a *Acceptance) record(r state.Revoked, subject string) {
 			found = Trust{TrustRevoked, m.Instance + " trusts " + subject + ": " + m.Detail}
 		case lifecycle.VerifierLoaded:
 			found.State = TrustLoaded
+			if !hidden && untestable.serial != "" && asConcerns(r, m.Consumer).Untestable != "" {
+				found.Detail = fmt.Sprintf("%s, for %s (serial %s): %s", m.Instance, subject, untestable.serial, m.Detail)
+			}
 		case lifecycle.VerifierTested:
 			found = Trust{State: TrustTested}
 		case lifecycle.VerifierExcused:
@@ -271,15 +276,17 @@ func (a *Acceptance) record(r state.Revoked, subject string) {
 }
 
 // machines returns the state of each machine, including the effect of certificates that a probe cannot test.
-func (a *Acceptance) machines(r state.Revoked) []state.Verifier {
+func (a *Acceptance) machines(r state.Revoked) ([]state.Verifier, obstacle) {
 	machines := a.cluster.View.ActiveVerifiers(r, a.cluster.Now)
 	if !slices.ContainsFunc(machines, func(m state.Verifier) bool { return m.State == lifecycle.VerifierTested }) {
-		return machines
+		return machines, obstacle{}
 	}
-	if r.Untestable = a.whyUntestable(r); r.Untestable == "" {
-		return machines
+	untestable := a.whyUntestable(r)
+	if untestable.why == "" {
+		return machines, obstacle{}
 	}
-	return a.cluster.View.ActiveVerifiers(r, a.cluster.Now)
+	r.Untestable = untestable.why
+	return a.cluster.View.ActiveVerifiers(r, a.cluster.Now), untestable
 }
 
 // recordOutdated adds the machines that lack the last change to a list, such as the release of a hold.
@@ -298,11 +305,11 @@ func (a *Acceptance) add(m state.Verifier, found Trust) {
 
 // whyUntestable may parse every certificate on a list, so it is called only for a machine that would
 // otherwise be tested.
-func (a *Acceptance) whyUntestable(r state.Revoked) string {
+func (a *Acceptance) whyUntestable(r state.Revoked) obstacle {
 	if r.CertIndex == 0 {
-		return ""
+		return obstacle{}
 	}
-	const unread = "the revoked certificates were not read, so a probe may be unable to test them"
+	unread := obstacle{why: "the revoked certificates were not read, so a probe may be unable to test them"}
 	if a.WhyUntestable == nil {
 		return unread
 	}
@@ -311,12 +318,12 @@ func (a *Acceptance) whyUntestable(r state.Revoked) string {
 		return unread
 	}
 	switch {
-	case a.cluster.Now <= list.untestableUntil:
+	case a.cluster.Now <= list.untestable.until:
 		return list.untestable
-	case a.cluster.Now <= list.alsoForServersUntil:
-		return state.AlsoForServers
+	case a.cluster.Now <= list.alsoForServers.until:
+		return list.alsoForServers
 	}
-	return ""
+	return obstacle{}
 }
 
 // Uncounted returns a warning for each kind of verifier whose state is missing from the results so far.

@@ -53,6 +53,9 @@ func WhyUntestable(raw []byte) string {
 		return "the certificate is not stored, so it may be for a server, and a probe tests only clients"
 	}
 	c, err := ParseCertificate(raw)
+	if err != nil && isOnlyForServers(raw) {
+		return state.AlsoForServers // a verifier of clients needs only to have a later list
+	}
 	if err != nil {
 		return "the certificate is not only for clients, and a probe does not test which servers or signatures a service accepts"
 	}
@@ -63,6 +66,14 @@ func WhyUntestable(raw []byte) string {
 		return state.AlsoForServers
 	}
 	return ""
+}
+
+func isOnlyForServers(der []byte) bool {
+	c, err := x509.ParseCertificate(der)
+	if err != nil || c.IsCA || lifecycle.SignsForLater(der) {
+		return false
+	}
+	return slices.Equal(c.ExtKeyUsage, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}) && len(c.UnknownExtKeyUsage) == 0
 }
 
 func authenticatesServers(c *x509.Certificate) bool {

@@ -16,8 +16,8 @@ type SampleCauses = verifier.Causes
 // RevokedCertificate is one of the certificates of a Revoked.
 type RevokedCertificate = verifier.Certificate
 
-// AlsoForServers is the value of Revoked.Untestable for certificates that authenticate both clients and
-// servers. A consumer that verifies only clients can be tested for them.
+// AlsoForServers is the value of Revoked.Untestable for certificates that authenticate servers, and
+// perhaps clients. A consumer that verifies only clients can be tested for them.
 const AlsoForServers = verifier.AlsoForServers
 
 // MergeEndpoints returns the values of VerifierReport.Endpoints and Probe after a machine's rounds for a
