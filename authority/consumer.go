@@ -172,7 +172,7 @@ func (s *Service) EnrolConsumerWithKey(ctx context.Context, req Request, name, s
 	hash := HashToken(secret)
 	c := s.View().Consumer(name)
 	if c == nil || c.RetiredAt != 0 || string(c.EnrolHash) != string(hash[:]) {
-		return Result{}, Enrolled{}, fmt.Errorf("%w: the enrolment token is not one of consumer %.80q, or was used: an operator makes another with chancery consumer register %.80s --again", ErrUnauthenticated, name, name)
+		return Result{}, Enrolled{}, fmt.Errorf("%w: the enrolment token is not one of consumer %.80q, was used, or its registration still waits for approval", ErrUnauthenticated, name)
 	}
 	id := randomHex(8)
 	e := Enrolled{TokenID: id, Token: TokenPrefix + id + "_" + randomSecret()}

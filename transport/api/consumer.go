@@ -127,7 +127,7 @@ func (c *call) enrolConsumer(in *wire.Enrol) (any, error) {
 	if err != nil {
 		if f := transport.Failure(err); f.Code == wire.Unauthenticated {
 			f.Code = wire.LoginFailed
-			return nil, f.WithHint("an operator makes another enrolment token: chancery consumer register %.60s --again", c.name())
+			return nil, f.WithHint("unless it waits for approval, an operator makes another enrolment token: chancery consumer register %.60s --again", c.name())
 		}
 		return nil, err
 	}

@@ -84,7 +84,10 @@ func TestConsumerIsRegisteredAndEnrolled(t *testing.T) {
 	for _, bad := range []string{"", "chy_enrol_x", reg.EnrolmentToken + "x", secrets["admin"]} {
 		refused(t, n.ask("", "POST", enrol, wire.Enrol{EnrolmentToken: bad}), wire.LoginFailed)
 	}
-	refused(t, n.ask("", "POST", wire.Path(wire.PathEnrolConsumer, "other"), wire.Enrol{EnrolmentToken: reg.EnrolmentToken}), wire.LoginFailed)
+	unknown := refused(t, n.ask("", "POST", wire.Path(wire.PathEnrolConsumer, "other"), wire.Enrol{EnrolmentToken: reg.EnrolmentToken}), wire.LoginFailed)
+	if !strings.Contains(unknown.Message, "waits for approval") || strings.Count(unknown.Message+unknown.Hint, "--again") != 1 {
+		t.Errorf("got %q with the hint %q", unknown.Message, unknown.Hint)
+	}
 	e := get[wire.Enrolled](t, n.ask("", "POST", enrol, wire.Enrol{EnrolmentToken: reg.EnrolmentToken, Label: "eu"}))
 	if e.Consumer != "deploy-eu" || !slices.Equal(e.Keys, []string{"ci"}) || e.Token == "" || n.ledger.View().Token(e.TokenID).Label != "eu" {
 		t.Fatalf("enrolled %+v", e)
