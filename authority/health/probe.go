@@ -98,6 +98,8 @@ func (p *problems) testIdentityHint(c *lifecycle.Consumer) string {
 
 func (p *problems) untestedHint(c *lifecycle.Consumer, rows []*lifecycle.Confirmation) string {
 	switch {
+	case c.TestIdentity != nil && c.TestIdentity.Pending != nil:
+		return "accept its enrolment with the command that consumer enrol printed: chancery consumer register " + c.Name + " --replace --accept-enrolment DIGEST"
 	case !slices.ContainsFunc(rows, func(row *lifecycle.Confirmation) bool { return row.Reported().Probe != nil }):
 		return "give its agent a probe: docs/guides/verifiers.md; if none exists for it, chancery consumer register " + c.Name + " --replace ... --no-probe"
 	case slices.ContainsFunc(c.Keys, func(id lifecycle.KeyID) bool { return signsCertificates(p.View.Key(id)) }):
