@@ -141,12 +141,16 @@ func verifierTable(items []wire.KeyRevocation, terminal bool) output.View {
 			if m.Detail == "" && m.TestedAt != 0 {
 				m.Detail = testText(m)
 			}
+			listsEndpoints := terminal && len(m.Endpoints) > 1
+			if listsEndpoints && repeatsEndpoint(m) {
+				m.Detail = fmt.Sprintf("the least safe of its %d endpoints", len(m.Endpoints))
+			}
 			v.AddRow(r.Key, r.Key, versionsText(&r), m.Consumer, output.OrDash(m.Instance), string(m.State), output.Time(m.At), m.Detail, output.Time(m.TestedAt),
 				endpointsText(m.Endpoints))
-			if terminal && len(m.Endpoints) > 1 {
+			if listsEndpoints {
 				for _, e := range m.Endpoints {
 					detail := e.Target + ": " + cmp.Or(e.Detail, "passed its test at "+output.Time(e.TestedAt))
-					v.Rows = append(v.Rows, []string{"", "", "", "", string(e.State), "", detail, output.Time(e.TestedAt), ""})
+					v.Rows = append(v.Rows, []string{"", "", "", "endpoint", string(e.State), "", detail, output.Time(e.TestedAt), ""})
 				}
 			}
 		}
@@ -155,6 +159,11 @@ func verifierTable(items []wire.KeyRevocation, terminal bool) output.View {
 		}
 	}
 	return v
+}
+
+// repeatsEndpoint reports whether a machine's detail is that of one of its endpoints.
+func repeatsEndpoint(m wire.Verifier) bool {
+	return slices.ContainsFunc(m.Endpoints, func(e wire.VerifierEndpoint) bool { return m.Detail == e.Target+": "+e.Detail })
 }
 
 // testText describes a machine that is tested.

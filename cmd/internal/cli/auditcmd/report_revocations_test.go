@@ -19,3 +19,15 @@ func TestRevocationReportDoesNotSayNoneAboutCertificates(t *testing.T) {
 		}
 	}
 }
+
+func TestTerminalDescribesEachEndpointOnce(t *testing.T) {
+	machine := wire.Verifier{Consumer: "edge", Instance: "web-1", State: "trusts", Detail: "tls://b: accepted",
+		Endpoints: []wire.VerifierEndpoint{{Target: "tls://a", State: "loaded", Detail: "waiting"}, {Target: "tls://b", State: "trusts", Detail: "accepted"}}}
+	node := clitest.Pages([]wire.KeyRevocation{{Key: "ci", Verifiers: []wire.Verifier{machine}}})
+	for format, labels := range map[string]int{"text": 2, "table": 0} {
+		got := clitest.Run(t, node, "report revocations --verifiers -o "+format).Stdout
+		if strings.Count(got, machine.Detail) != 1 || strings.Count(got, " endpoint ") != labels {
+			t.Errorf("-o %s: want the detail once, and %d endpoint rows:\n%s", format, labels, got)
+		}
+	}
+}

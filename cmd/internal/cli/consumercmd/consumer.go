@@ -200,6 +200,9 @@ func register(s *cmdutil.Session, c *client.Client, r *wire.RegisterConsumer, ch
 	if err := setProbeOptions(s, r, now); err != nil {
 		return nil, err
 	}
+	if now.TestIdentity != nil && r.TestIdentity == nil {
+		s.Sentence = "Updated consumer {name} to remove its test identity and start revoking any test certificates"
+	}
 	return c.ChangeConsumer(s.Ctx, r.Name, *r, append(opts, client.IfMatch(now.Revision), client.BasedOn(now))...)
 }
 
@@ -360,6 +363,10 @@ func digestText(digest string, terminal bool) string {
 }
 
 func consumerView(x *wire.ConsumerView, terminal bool) output.View {
+	machineTrust, overallTrust := "  trust", "trust"
+	if terminal {
+		machineTrust, overallTrust = "  machine state", "overall trust"
+	}
 	v := output.View{Value: x, Names: []string{x.Name}}
 	v.AddField("consumer", x.Name)
 	v.AddField("class", string(x.Class))
@@ -400,14 +407,14 @@ func consumerView(x *wire.ConsumerView, terminal bool) output.View {
 				if terminal && i.Trust == x.Trust && strings.Contains(x.TrustDetail, detail) {
 					detail = "" // the last line has it
 				}
-				v.AddField("  trust", trustWithDetail(i.Trust, detail))
+				v.AddField(machineTrust, trustWithDetail(i.Trust, detail))
 			}
 		}
 	}
 	for _, w := range x.Waivers {
 		v.AddField("waiver", fmt.Sprintf("gate %s of %s version %d until %s by %s: %s", w.Gate, w.Key, w.Version, output.Time(w.Until), w.By, w.Comment))
 	}
-	v.AddField("trust", trustWithDetail(x.Trust, x.TrustDetail))
+	v.AddField(overallTrust, trustWithDetail(x.Trust, x.TrustDetail))
 	return v
 }
 

@@ -52,7 +52,7 @@ func TestTerminalSaysConfirmedOnlyIfTrustIsKnown(t *testing.T) {
 		edge := wire.ConsumerView{Name: "edge", Keys: []wire.ConsumerKey{key}, Trust: trust, TrustDetail: detail}
 		for command, response := range map[string]any{"consumer list": wire.ConsumerList{Items: []wire.ConsumerView{edge}}, "consumer show edge": edge} {
 			got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) { clitest.Respond(w, response) }, command+" -o text").Stdout
-			if !strings.Contains(got, want) || strings.Contains(got, digest) || strings.Count(got, detail) > 1 {
+			if !strings.Contains(got, want) || strings.Contains(got, digest) || strings.Count(got, detail) > 1 || strings.Count(got, "trust:") > 1 {
 				t.Errorf("%s with trust %q: want %q, no full digest and no repeated detail in:\n%s", command, trust, want, got)
 			}
 		}
