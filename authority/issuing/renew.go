@@ -185,8 +185,12 @@ func (s *Service) checkRenewal(v *state.View, r *Renewal) (*lifecycle.Certificat
 	if der == nil {
 		return nil, nil, authority.Refuse(state.CertificateNotFound, "chancery cert issue", "serial %s: %s", r.Serial, UntrackedRenewalRule)
 	}
-	if old == nil || old.Profile == lifecycle.ProfileCA || old.Profile == lifecycle.ProfileOCSP || old.NodeTLS() || old.SSH() || old.Test {
+	if old == nil || old.Profile == lifecycle.ProfileCA || old.Profile == lifecycle.ProfileOCSP || old.NodeTLS() || old.SSH() {
 		return nil, nil, authority.Refuse(state.CertificateNotFound, "chancery cert list", "no certificate with serial %s can be renewed", r.Serial)
+	}
+	if old.Test {
+		return nil, nil, authority.Refuse(state.CertificateRefused, "the cluster replaces them by itself, and the consumer's agent fetches the new ones",
+			"certificate %s is a test certificate, and those cannot be renewed", r.Serial)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {

@@ -49,7 +49,7 @@ func TestTestCertificatesAreOnlyForTheIdentity(t *testing.T) {
 			t.Error("its key can renew it")
 		}
 		_, _, err = f.service.checkRenewal(v, &Renewal{Serial: c.Serial, Handshake: &HandshakeProof{Certificate: der}})
-		code(t, err, string(state.CertificateNotFound))
+		code(t, err, string(state.CertificateRefused))
 	}
 	after := v.CertTally(f.kid())
 	if after.Issued != before.Issued || after.Revoked != 0 || after.LastRealChange() != 0 || v.ListedUntil("corp", 1) != 0 {
