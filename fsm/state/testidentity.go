@@ -50,22 +50,24 @@ type TestGrant struct {
 
 // TestGrantOf returns nil if the change gives no access to a test identity.
 func (r rows) TestGrantOf(body command.Body) *TestGrant {
-	switch c := body.(type) {
-	case *command.RegisterConsumer:
+	return declared(body).testGrantOf(r, body)
+}
+
+// testGrantOfUpdate returns a grant if the change sets or widens the identity, or concerns an enrolment.
+func (r rows) testGrantOfUpdate(c *command.UpdateConsumer) *TestGrant {
+	old := r.storedGrant(c.Consumer.Name)
+	widens := old == nil || !old.Identity.Equal(c.Consumer.TestIdentity) ||
+		slices.ContainsFunc(c.Consumer.Keys, func(k lifecycle.KeyID) bool { return !slices.Contains(old.Keys, k) })
+	if widens || c.Enrolment != nil || len(c.AcceptEnrolment) > 0 {
 		return requestedGrant(&c.Consumer)
-	case *command.UpdateConsumer:
-		old := r.storedGrant(c.Consumer.Name)
-		widens := old == nil || !old.Identity.Equal(c.Consumer.TestIdentity) ||
-			slices.ContainsFunc(c.Consumer.Keys, func(k lifecycle.KeyID) bool { return !slices.Contains(old.Keys, k) })
-		if widens || c.Enrolment != nil || len(c.AcceptEnrolment) > 0 {
-			return requestedGrant(&c.Consumer)
-		}
-	case *command.AddToken:
-		return r.storedGrant(c.Principal)
-	case *command.AddPrincipal:
-		if old := get[lifecycle.Principal](r.hot, TablePrincipals, c.Principal.Name); old != nil && addsAccess(old, &c.Principal) {
-			return r.storedGrant(old.Name)
-		}
+	}
+	return nil
+}
+
+// testGrantOfPrincipal returns a grant if the change adds a way to log in as a consumer with a test identity.
+func (r rows) testGrantOfPrincipal(c *command.AddPrincipal) *TestGrant {
+	if old := get[lifecycle.Principal](r.hot, TablePrincipals, c.Principal.Name); old != nil && addsAccess(old, &c.Principal) {
+		return r.storedGrant(old.Name)
 	}
 	return nil
 }
