@@ -45,7 +45,7 @@ type Certificate struct {
 	NotAfter lifecycle.Instant // 0 if unknown
 }
 
-// AlsoForServers is the value of Revocation.Untestable for certificates that authenticate both clients and servers.
+// AlsoForServers is the value of Revocation.Untestable for certificates that can authenticate a server.
 const AlsoForServers = "the certificate is not only for clients, and a probe does not test which servers a service accepts"
 
 // A Result is the state of a machine.
