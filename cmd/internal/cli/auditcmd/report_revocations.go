@@ -94,7 +94,18 @@ func reportRevocations(s *cmdutil.Session) error {
 		s.Notef("found no revoked key")
 		return checkRequired(l.Items, required)
 	}
-	return errors.Join(s.PrintPage(v, l.Next), checkRequired(l.Items, required))
+	printed := s.PrintPage(v, l.Next)
+	if s.IsText() && s.Bool("verifiers") && hasTestedMachine(l.Items) {
+		s.Notef("tested covers only new connections to the probed endpoints, and can miss a stale worker or a service that refuses JWTs for their age: " +
+			"see the limits in docs/reference/verifiers.md")
+	}
+	return errors.Join(printed, checkRequired(l.Items, required))
+}
+
+func hasTestedMachine(items []wire.KeyRevocation) bool {
+	return slices.ContainsFunc(items, func(r wire.KeyRevocation) bool {
+		return slices.ContainsFunc(r.Verifiers, func(m wire.Verifier) bool { return m.State == lifecycle.VerifierTested })
+	})
 }
 
 // certificateText returns a serial number, or a file's certificate without its chain and private key.
