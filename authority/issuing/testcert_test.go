@@ -270,7 +270,7 @@ func TestApplyChecksTestCertificates(t *testing.T) {
 		hash := sha256.Sum256(nil)
 		it := command.IssueItem{Serial: c.serial, Issuer: "corp", Version: 1, KID: f.kid(), Profile: lifecycle.ProfileTest, ProfileHash: hash[:], TBSHash: d.TBSHash[:],
 			SPKIHash: d.SPKIHash[:], Subject: d.Subject, DNS: d.Names.DNS, URIs: d.Names.URIs, NotBefore: d.NotBefore, NotAfter: d.NotAfter,
-			DeadlineAt: f.service.now().Add(intentLife), Requester: "app", Test: lifecycle.TestControl}
+			DeadlineAt: f.service.now().Add(lifecycle.Minute), Requester: "app", Test: lifecycle.TestControl}
 		c.alter(&it)
 		o := f.ledger.Must(t, &command.IssueCertificates{Node: f.ledger.NodeID(), Items: []command.SignedItem{{IssueItem: it, DER: der}}})
 		if accepted := o.Groups[0].Code == ""; accepted != (name == "") {
