@@ -183,8 +183,10 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal, at lifecyc
 	if state.IsTeamLead(asker) && slices.ContainsFunc(access.Table, forTeams) {
 		verb = access.PrincipalTeam // authorizeReferences limits it to the team
 	}
-	if command.Kind(p.PlanKind) == command.KindRegisterConsumer {
-		verb = access.ConsumerEdit // a test identity needs the approvals of principal.write, but not its role
+	// Such a change needs the approvals of principal.write, but only the permission of its own route.
+	createsCredentials := func(r access.Row) bool { return r.Kind == command.Kind(p.PlanKind) && r.Rule == access.PrincipalEdit }
+	if n := slices.IndexFunc(access.Table, createsCredentials); n >= 0 {
+		verb = access.Table[n].Right
 	}
 	if d := access.Decide(asker, verb, p.Key); !d.Allowed {
 		return nil, &Denied{d.Why}
