@@ -105,7 +105,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 			has a test identity.
 
 			--replace and --again keep the test identity. If you change one of its names, the verifier
-			must enrol again. To remove it, pass --probe-as ''.`,
+			must enrol again. To remove it, pass --probe-as ''. The other --probe options take '' too.`,
 		Examples: []string{
 			"chancery consumer register eu --owner web@example.com --key web --out eu.enrolment",
 			"chancery consumer register intranet --owner ops@example.com --key corp --probe-as chancery-probe --out enrolment",
@@ -126,10 +126,10 @@ func newCmdConsumerRegister() *cmdutil.Command {
 			cmdutil.Bool("ephemeral", "stop counting a machine when its report expires; use for pods and other short-lived machines"),
 			cmdutil.StringSlice("jwt", "accept reports with JWTs that match `RULE`, such as 'k8s sub=system:serviceaccount:shop:api'"),
 			cmdutil.String("probe-as", "let the probe log in as `NAME`: a common name, an SSH login or a JWT subject without privileges").AllowEmpty(),
-			cmdutil.StringSlice("probe-dns", "add the DNS `NAME` to the probe's certificates"),
-			cmdutil.StringSlice("probe-uri", "add `URI` to the probe's certificates"),
-			cmdutil.String("probe-audience", "issue the probe's JWTs for `AUDIENCE`; required with --probe-as for a JWT key"),
-			cmdutil.String("probe-issuer", "set the iss claim of the probe's JWTs to `ISSUER`").DefaultText("that of the key's policy"),
+			cmdutil.StringSlice("probe-dns", "add the DNS `NAME` to the probe's certificates").AllowEmpty(),
+			cmdutil.StringSlice("probe-uri", "add `URI` to the probe's certificates").AllowEmpty(),
+			cmdutil.String("probe-audience", "issue the probe's JWTs for `AUDIENCE`; required with --probe-as for a JWT key").AllowEmpty(),
+			cmdutil.String("probe-issuer", "set the iss claim of the probe's JWTs to `ISSUER`").AllowEmpty().DefaultText("that of the key's policy"),
 			cmdutil.Bool("clients-only", "record that the verifier checks the certificates of clients, and never those of servers"),
 			cmdutil.Bool("no-probe", "record that no probe exists for this kind of verifier"),
 			cmdutil.String("accept-enrolment", "let the enrolment with `DIGEST` use the test identity; consumer enrol prints it if changes must be signed"),

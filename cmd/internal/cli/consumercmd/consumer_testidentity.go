@@ -3,6 +3,7 @@ package consumercmd
 import (
 	"cmp"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -29,14 +30,14 @@ func setProbeOptions(s *cmdutil.Session, r *wire.RegisterConsumer, stored *wire.
 	var hasDetails bool
 	for flag, field := range map[string]*[]string{"probe-dns": &t.DNS, "probe-uri": &t.URIs} {
 		if s.IsSet(flag) {
-			*field = s.StringSlice(flag)
-			hasDetails = true
+			*field = slices.DeleteFunc(s.StringSlice(flag), func(name string) bool { return name == "" })
+			hasDetails = hasDetails || len(*field) > 0
 		}
 	}
 	for flag, field := range map[string]*string{"probe-audience": &t.Audience, "probe-issuer": &t.Issuer} {
 		if s.IsSet(flag) {
 			*field = s.String(flag)
-			hasDetails = true
+			hasDetails = hasDetails || *field != ""
 		}
 	}
 	if s.IsSet("probe-as") {

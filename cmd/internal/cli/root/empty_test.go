@@ -26,7 +26,9 @@ var acceptsEmpty = []string{
 	// The default grants nothing, and scripts pass '' to select it.
 	"--cn", "--organization", "sign --format", "key list --purpose",
 	// The help describes ''.
-	"issuer set --acme", "issuer set --acme-challenges", "issuer set --acme-terms", "consumer register --probe-as",
+	"issuer set --acme", "issuer set --acme-challenges", "issuer set --acme-terms",
+	"consumer register --probe-as", "consumer register --probe-dns", "consumer register --probe-uri",
+	"consumer register --probe-audience", "consumer register --probe-issuer",
 }
 
 // TestEmptyFlagValues gives every flag of every command the values that an unset variable leaves.
