@@ -71,9 +71,15 @@ func TestRotationNamesTheProbe(t *testing.T) {
 		state.ProbeInconclusive: {Inconclusive: "identical errors"},
 		state.ProbeUndecided:    {},
 	} {
-		w.reportProbe(result)
-		if got := w.View().MissingConsumers("ci", lifecycle.GateActivate, 2, w.Clock().At()); len(got) != 1 || got[0].Probe != want {
-			t.Errorf("got %+v, want %q", got, want)
+		check := func(want state.ProbeObstacle) {
+			t.Helper()
+			if got := w.View().MissingConsumers("ci", lifecycle.GateActivate, 2, w.Clock().At()); len(got) != 1 || got[0].Probe != want {
+				t.Errorf("got %+v, want %q", got, want)
+			}
 		}
+		w.reportProbe(result) // as a released agent does
+		check("")
+		w.reportProbe(result, lifecycle.ProbedEndpoint{Target: "https://web-1/", Result: result})
+		check(want)
 	}
 }

@@ -479,8 +479,8 @@ func probed(class lifecycle.ConsumerClass, result lifecycle.ProbeResult) func(*w
 	}
 }
 
-func (w *world) reportProbe(result lifecycle.ProbeResult) {
-	report := &lifecycle.VerifierReport{Files: lifecycle.NoFiles, Probe: &result}
+func (w *world) reportProbe(result lifecycle.ProbeResult, endpoints ...lifecycle.ProbedEndpoint) {
+	report := &lifecycle.VerifierReport{Files: lifecycle.NoFiles, Probe: &result, Endpoints: endpoints}
 	w.doAsSystem(&command.RecordConfirmations{Sets: []command.LoadedSet{{Key: "ci", Digest: "sha256:" + strings.Repeat("0", 64)}},
 		Items: []command.ConfirmationItem{{Consumer: "deploy", Instance: "web-1", Report: report}}})
 }

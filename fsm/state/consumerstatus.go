@@ -34,6 +34,8 @@ const (
 func probeObstacle(r *lifecycle.Confirmation, want gateKIDs, hasTestTokens bool) ProbeObstacle {
 	probe, hasFiles := r.Reported().Probe, r.Reported().Files != lifecycle.NoFiles
 	switch {
+	case len(r.Reported().Endpoints) == 0: // released agents keep their released results
+		return ""
 	case probe == nil || len(want.trusted) == 0:
 		return ""
 	case slices.ContainsFunc(probe.RefusedKeys, func(kid string) bool { return listed(want.trusted, kid) }):

@@ -60,7 +60,8 @@ func TestGateSaysWhenATestTokenCannotProveTheNextVersion(t *testing.T) {
 		f.ok(f.registering(probedAs(identity)))
 		old := f.published(2).kids(1)
 		c := confirming(eu, old, old, "web-1")
-		c.Items[0].Report = &lifecycle.VerifierReport{Files: lifecycle.NoFiles, Probe: new(lifecycle.ProbeResult)}
+		c.Items[0].Report = &lifecycle.VerifierReport{Files: lifecycle.NoFiles, Probe: new(lifecycle.ProbeResult),
+			Endpoints: []lifecycle.ProbedEndpoint{{Target: "https://web-1/"}}}
 		f.says(c)
 		if h := f.holds(lifecycle.GateActivate, 2, eu+" 0/1"); len(h) == 1 && h[0].Probe != want {
 			t.Errorf("with the test identity %q: got %q", identity, h[0].Probe)
