@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -29,7 +30,11 @@ const (
 // The zero value is ready, and it is safe for concurrent use.
 type RevocationLists struct {
 	slots sync.Map // of *listSlot, by listID
+
+	overdue atomic.Pointer[overduePosition] // earlier entries of its epoch are older than leakGrace; may be nil
 }
+
+type overduePosition struct{ epoch, index uint64 }
 
 type listID struct {
 	kid        string
@@ -344,6 +349,23 @@ func (r *listReader) updateRecent() {
 		recent = append(recent, older)
 	}
 	r.list.recent = recent
+}
+
+// isOverdue reports whether a log entry is older than leakGrace. An overdue entry stays so, which saves a search
+// of the events in each status while a leak is open.
+func (a *Acceptance) isOverdue(index uint64) bool {
+	lists, epoch := a.cluster.Lists, a.cluster.View.Position().Epoch
+	if lists == nil {
+		return index < a.overdueBefore()
+	}
+	if known := lists.overdue.Load(); known != nil && known.epoch == epoch && index < known.index {
+		return true
+	}
+	before := a.overdueBefore()
+	if before != math.MaxUint64 { // not the result of a read error
+		lists.overdue.Store(&overduePosition{epoch, before})
+	}
+	return index < before
 }
 
 // firstIndexInGrace returns the first log entry that is younger than leakGrace. The date of a revocation

@@ -118,13 +118,13 @@ func (a *Acceptance) overdueLeaks(ca lifecycle.KeyID) (out []state.Revoked) {
 		if !a.cluster.View.HasHoldout(lastChange, a.cluster.Now) {
 			continue
 		}
-		overdue := func(e *listedCertificate) bool { return e.compromise && e.index < a.overdueBefore() }
+		overdue := func(e *listedCertificate) bool { return e.compromise && a.isOverdue(e.index) }
 		if r, found := a.newestOnList(lastChange, overdue); found {
 			out = append(out, r)
 		}
 	}
 	for _, link := range a.linksRevokedBy(ca) {
-		if link.compromise && link.CertIndex < a.overdueBefore() {
+		if link.compromise && a.isOverdue(link.CertIndex) {
 			out = append(out, link.Revoked)
 		}
 	}
@@ -161,7 +161,7 @@ func (a *Acceptance) hasOverdueCompromise(ca *lifecycle.CACert) bool {
 	a.unreadable = cmp.Or(a.unreadable, err)
 	return slices.ContainsFunc(links, func(l state.CALink) bool {
 		r := l.Compromise()
-		return r != nil && r.ListedIndex() < a.overdueBefore()
+		return r != nil && a.isOverdue(r.ListedIndex())
 	})
 }
 
