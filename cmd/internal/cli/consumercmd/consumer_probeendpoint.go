@@ -29,6 +29,8 @@ const (
 	// maxAbandoned limits the consecutive rounds that a change may cancel, so that a slow probe still
 	// leads to results during continuous revocations.
 	maxAbandoned = 3
+	// maxAbandonedForTests is that limit if the change is a new test certificate.
+	maxAbandonedForTests = 2 * maxAbandoned
 )
 
 // probeInput identifies what a round has tested.

@@ -231,7 +231,11 @@ func (p *probeSchedule) interrupt() {
 // isObsolete reports whether to cancel an endpoint's round. Only the round of a CA may outlast a change;
 // see endpoint.current. The caller holds p.mu.
 func (p *probeSchedule) isObsolete(e *endpoint) bool {
-	return e.round.input != p.input && (e.abandoned < maxAbandoned || p.hasKeyControls || hasNewTest(e.round.samples, p.samples))
+	limit := maxAbandoned
+	if hasNewTest(e.round.samples, p.samples) {
+		limit = maxAbandonedForTests
+	}
+	return e.round.input != p.input && (e.abandoned < limit || p.hasKeyControls)
 }
 
 // hasNewTest reports whether the cluster has offered a test certificate since a round began. It revokes that

@@ -252,13 +252,18 @@ func TestNewTestCertificateInterruptsASlowRound(t *testing.T) {
 			time.Sleep(7 * time.Second)
 		}
 		before := a.probeCount()
-		a.locked(func() {
-			a.samples.Digest = "2"
-			a.samples.Controls = append(slices.Clone(a.samples.Controls), wire.Sample{SampleID: wire.SampleID{KID: "new", Serial: "01"}, Test: true})
-		})
-		time.Sleep(2 * testPollInterval)
-		if got := a.probeCount(); before != maxAbandoned+1 || got != before+1 {
-			t.Errorf("%d rounds before the new test certificate and %d after it, want %d and one more", before, got, maxAbandoned+1)
+		if before != maxAbandoned+1 {
+			t.Fatalf("%d rounds before the first test certificate, want %d", before, maxAbandoned+1)
+		}
+		for n := 1; n <= maxAbandonedForTests; n++ {
+			a.locked(func() {
+				a.samples.Digest = fmt.Sprint("test ", n)
+				a.samples.Controls = append(slices.Clone(a.samples.Controls), wire.Sample{SampleID: wire.SampleID{KID: "new", Serial: fmt.Sprint(n)}, Test: true})
+			})
+			time.Sleep(2 * testPollInterval)
+			if got, want := a.probeCount(), min(before+n, maxAbandonedForTests+1); got != want {
+				t.Errorf("%d rounds after %d test certificates, want %d", got, n, want)
+			}
 		}
 	})
 }
