@@ -40,12 +40,19 @@ func (p *Prober) Probe(ctx context.Context, s *wire.Samples, hooks Hooks) wire.E
 		err = r.run(ctx)
 	}
 	if err != nil {
-		r.report = wire.ProbeReport{Accepted: r.report.Accepted, Inconclusive: printable(err.Error())}
-		r.details = wire.ProbeDetails{WithdrawnAccepted: r.details.WithdrawnAccepted}
-		r.untestable = nil
+		r.fail(err)
 	}
 	if s.Extended && !r.stopped {
 		r.offerWithdrawn(ctx, s.Withdrawn)
+	}
+	if ctx.Err() == nil {
+		p.tokens.record(p.Target(), func(h *tokenHistory) {
+			r.acceptsForgery = r.acceptsForgery || h.hasUnreportedForgery
+			h.hasUnreportedForgery = false
+		})
+	}
+	if r.acceptsForgery && r.report.Inconclusive == "" {
+		r.fail(errForgedSignature)
 	}
 	if len(r.report.Accepted) > 0 || r.acceptsForgery { // the service has changed
 		clear(p.rejectedKIDs)
@@ -78,6 +85,13 @@ type round struct {
 	details          wire.ProbeDetails
 	acceptedControls []wire.SampleID
 	acceptsForgery   bool
+}
+
+// fail makes the round inconclusive, and keeps only its acceptances.
+func (r *round) fail(err error) {
+	r.report = wire.ProbeReport{Accepted: r.report.Accepted, Inconclusive: printable(err.Error())}
+	r.details = wire.ProbeDetails{WithdrawnAccepted: r.details.WithdrawnAccepted}
+	r.untestable = nil
 }
 
 // result returns what the round has shown. The round only appends to its lists, so they can be shared.

@@ -578,6 +578,18 @@ func TestEveryOfferOfATokenCounts(t *testing.T) {
 	}
 }
 
+func TestNextRoundReportsAForgeryAtARenewal(t *testing.T) {
+	cluster := newTokenCluster("old")
+	service, p := serveTokens(t, cluster)
+	cluster.round(t, p)
+	p.tokens.record(p.Target(), func(h *tokenHistory) { clear(h.Accepted) }) // as for a renewed token
+	service.set(func() { service.respond = func(http.ResponseWriter, string, tokenClaims) {} })
+	cluster.poll(t.Context(), p.tokens)
+	service.set(func() { service.respond = identical401s })
+	check(t, cluster.round(t, p), "a forged signature")
+	check(t, cluster.round(t, p), "controls")
+}
+
 func TestForgeryVoidsAcceptedTokens(t *testing.T) {
 	cluster := newTokenCluster("old")
 	service, p := serveTokens(t, cluster)

@@ -61,6 +61,9 @@ type tokenHistory struct {
 	// RejectedAges has the age of each revoked key's token when the service began to reject it, by jti.
 	RejectedAges map[string]time.Duration `json:"rejected_ages,omitempty"`
 
+	// hasUnreportedForgery lasts until a round has ended, which may reach only workers that reject forgeries.
+	hasUnreportedForgery bool
+
 	kids           map[string]bool // of which it has accepted a token
 	acceptsForgery bool            // at a renewal, and it has not rejected one since
 	isRenewing     bool
@@ -322,6 +325,7 @@ func (s *TokenStore) OfferRenewed(ctx context.Context, controls []wire.Sample) {
 				h.isRenewing = false
 				if isForgery && !h.acceptsForgery {
 					h.acceptsForgery = true
+					h.hasUnreportedForgery = true
 					s.forgeries++
 				}
 				if !ok {
