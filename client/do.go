@@ -70,8 +70,13 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 			dead = 0
 		}
 		code := wire.CodeOf(t.refused)
-		leaderless := cl.patience > 0 && time.Since(t.began) > cl.patience && (code == wire.NotLeader || code == wire.IsStale || code == wire.Behind)
-		if leaderless || dead == deadRounds || !t.sleep(ctx, pauses.next(round)) {
+		limited := cl.patience > 0 && (code == wire.NotLeader || code == wire.IsStale || code == wire.Behind)
+		left := cl.patience - time.Since(t.began)
+		pause := pauses.next(round)
+		if limited { // a longer pause would use the time that the caller has kept for its next request
+			pause = min(pause, left)
+		}
+		if (limited && left <= 0) || dead == deadRounds || !t.sleep(ctx, pause) {
 			return nil, t.noAnswerError(ctx)
 		}
 	}
