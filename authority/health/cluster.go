@@ -182,7 +182,7 @@ func (s Status) Quorum() (q Quorum) {
 			q.spare = append(q.spare, n.Name)
 		case n.Voter:
 			q.Voters++
-			if s.Known.Reachable == nil || s.Known.Reachable[n.ID] {
+			if s.countsForQuorum(n.ID) {
 				q.Reachable++
 				if s.Known.Nodes[n.ID].Probation != "" {
 					q.probation++
