@@ -86,7 +86,33 @@ type NodeStatus struct {
 
 	// BackupAt is when the node wrote its newest backup. It is absent if there is none, or that is not known.
 	BackupAt Time `json:"backup_at,omitempty"`
+
+	// Leader is the name of the leader that this node follows, or its own. It is absent if it has none, or that is not known.
+	Leader string `json:"leader,omitempty"`
+
+	// Links lists the node's connections to other nodes, sorted by name. It is absent if they are not known.
+	Links []Link `json:"links,omitempty"`
 }
+
+// Link is the connection from one node to another, as the first one has measured it.
+type Link struct {
+	Peer        string `json:"peer"`                    // name of the other node
+	State       string `json:"state"`                   // up, timeout, refused or failed
+	RoundTripMS *int64 `json:"round_trip_ms,omitempty"` // absent unless the link is up and has been measured
+	Since       Time   `json:"since,omitzero"`          // when the link came up or went down
+	Flaps       int    `json:"flaps,omitempty"`         // how often it came back in the last ten minutes without a restart of the peer
+
+	// Broken is set if the link is down although the peer is running. The link to a stopped node is not broken.
+	Broken bool `json:"broken,omitempty"`
+}
+
+// States of a link.
+const (
+	LinkUp      = "up"
+	LinkTimeout = "timeout" // no response, or no route to the peer
+	LinkRefused = "refused" // nothing listens on the peer's port, or a firewall rejects the connection
+	LinkFailed  = "failed"  // any other error, such as a failed TLS handshake
+)
 
 // Lease is a node's right to release signatures.
 type Lease struct {
