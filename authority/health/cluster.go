@@ -165,40 +165,6 @@ func (p *problems) log() {
 // agrees.
 const checkpointSlack = 1000
 
-// Quorum counts the voters. Removed nodes do not count.
-type Quorum struct {
-	Voters, Reachable, CanLose int
-	silent, spare              []string // voters that do not respond, and members without a vote
-	probation                  int      // voters that respond, but refuse to vote
-}
-
-// Quorum returns the voters as this node sees them.
-func (s Status) Quorum() (q Quorum) {
-	idle := 0 // voters that respond but cannot help to commit
-	for _, n := range s.View.Nodes() {
-		switch {
-		case n.Status == lifecycle.Removed:
-		case !n.Voter && n.Status == lifecycle.Member:
-			q.spare = append(q.spare, n.Name)
-		case n.Voter:
-			q.Voters++
-			if s.countsForQuorum(n.ID) {
-				q.Reachable++
-				if s.Known.Nodes[n.ID].Probation != "" {
-					q.probation++
-				}
-				if h := s.Known.Nodes[n.ID]; h.Probation != "" || h.Storage.Lost != nil || h.State == nonvoter {
-					idle++
-				}
-			} else {
-				q.silent = append(q.silent, n.Name)
-			}
-		}
-	}
-	q.CanLose = max(0, q.Reachable-idle-(q.Voters/2+1))
-	return q
-}
-
 // deadlocked reports whether too few voters would vote even if all of them were running. Only a
 // leader ends a probation, so waiting does not help.
 func (q Quorum) deadlocked() bool { return q.probation > 0 && q.Voters-q.probation <= q.Voters/2 }

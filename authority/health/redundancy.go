@@ -56,16 +56,13 @@ func nodeNames(holders Holders) string {
 // Redundancy counts voters and the holders of all keys, but names only Readable keys.
 func (s Status) Redundancy() Redundancy {
 	fewest, scarce := math.MaxInt, map[string][]placedKey{}
-	for _, ps := range []placements{s.Keys.placements, s.caPlacements()} {
-		for _, p := range ps {
-			signers := slices.DeleteFunc(slices.Clone(p.holders), s.refusesToSign)
-			if len(signers) < fewest {
-				fewest = len(signers)
-				clear(scarce)
-			}
-			if nodes := nodeNames(signers); len(signers) == fewest {
-				scarce[nodes] = append(scarce[nodes], p.keys...)
-			}
+	for _, p := range s.signerPlacements() {
+		if len(p.holders) < fewest {
+			fewest = len(p.holders)
+			clear(scarce)
+		}
+		if nodes := nodeNames(p.holders); len(p.holders) == fewest {
+			scarce[nodes] = append(scarce[nodes], p.keys...)
 		}
 	}
 	votes := s.Quorum().CanLose
@@ -74,6 +71,41 @@ func (s Status) Redundancy() Redundancy {
 	}
 	return Redundancy{CanLose: max(fewest-1, 0), Why: s.describeScarce(fewest, scarce)}
 }
+
+// signerPlacements returns the keys and CAs in use, grouped by the holders that can sign with them now.
+func (s Status) signerPlacements() (all []placement) {
+	for _, ps := range []placements{s.Keys.placements, s.caPlacements()} {
+		for _, p := range ps {
+			all = append(all, placement{slices.DeleteFunc(slices.Clone(p.holders), s.refusesToSign), p.keys})
+		}
+	}
+	return all
+}
+
+// onlyCopiesIn names the keys and CAs that the loss of a region may leave without a signer, or
+// returns "". A holder without a region may be in that region.
+func (s Status) onlyCopiesIn(region string, among []placement) string {
+	elsewhere := func(h Holder) bool { return !mayBeIn(h.Node.Region, region) }
+	var names []string
+	found := false
+	for _, p := range among {
+		if len(p.holders) == 0 || slices.ContainsFunc(p.holders, elsewhere) {
+			continue
+		}
+		found = true
+		for _, k := range p.keys {
+			if s.mayName(k.key) {
+				names = append(names, k.name)
+			}
+		}
+	}
+	if found && len(names) == 0 {
+		return unreadableKey
+	}
+	return shortList(names)
+}
+
+const unreadableKey = "a key that you may not read"
 
 // caPlacements has the CAs that the scan of active versions misses: an earlier version still signs
 // CRLs, and so does each node's own CA of a distributed issuer.
@@ -114,7 +146,7 @@ func (s Status) describeScarce(signers int, scarce map[string][]placedKey) strin
 	}
 	what := shortList(names[worst])
 	if what == "" {
-		what = "a key that you may not read"
+		what = unreadableKey
 	}
 	var why string
 	switch signers {

@@ -8,6 +8,42 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
+// Region says what the loss of all nodes in a region would mean, in addition to the nodes that are
+// down already.
+type Region struct {
+	Name            string
+	Voters          []string
+	Counting        int // those of Voters that count toward the quorum now
+	QuorumAfterLoss QuorumOutcome
+	OnlyCopies      string // the keys and CAs that may have no signer in another region
+}
+
+// Regions returns the regions of the members, sorted by name. It names only Readable keys.
+func (s Status) Regions() (regions []Region) {
+	names := s.regionNames()
+	if len(names) == 0 {
+		return nil
+	}
+	all, placed := s.voters(), s.signerPlacements()
+	for _, name := range names {
+		local := all.in(name)
+		regions = append(regions, Region{Name: name, Voters: local.names(), Counting: local.counting(),
+			QuorumAfterLoss: all.afterLossOf(name), OnlyCopies: s.onlyCopiesIn(name, placed)})
+	}
+	return regions
+}
+
+// regionNames returns the distinct regions of the members, sorted.
+func (s Status) regionNames() (names []string) {
+	for _, n := range s.Members() {
+		if n.Region != "" {
+			names = append(names, n.Region)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // missingRegions reports the members without a region, if another member or a predecessor of the same
 // name has one. A region is part of a node's own configuration, so a replacement does not inherit it.
 func (p *problems) missingRegions() {

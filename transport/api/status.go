@@ -55,6 +55,10 @@ func (c *call) showStatus() (any, error) {
 	out.Quorum = wire.Quorum{Voters: q.Voters, Reachable: q.Reachable, CanLose: q.CanLose}
 	r := s.Redundancy()
 	out.Redundancy = &wire.Redundancy{CanLose: r.CanLose, Why: r.Why}
+	for _, region := range s.Regions() {
+		out.Regions = append(out.Regions, wire.RegionStatus{Region: region.Name, Voters: notNil(region.Voters), Reachable: region.Counting,
+			QuorumAfterLoss: string(region.QuorumAfterLoss), OnlyCopies: region.OnlyCopies})
+	}
 	out.Keys = wire.KeyCounts{Total: s.Keys.Total, Overdue: s.Keys.Overdue, WithoutActive: s.Keys.WithoutActive}
 	if raise, err := c.Service.NextFormatRaise(c.snap.View); err != nil {
 		c.Logger.Warn("cannot report the next format raise", "err", err)

@@ -25,6 +25,9 @@ type Status struct {
 
 	Redundancy *Redundancy `json:"redundancy,omitempty"` // nil if the node runs an older release
 
+	// Regions lists the regions of the members by name. It is absent if no member has a region.
+	Regions []RegionStatus `json:"regions,omitempty"`
+
 	FormatRaise *FormatRaise `json:"format_raise,omitempty"` // nil unless an upgrade is unfinished
 
 	// Notices list access that is wider than it should be. They do not affect the cluster's health.
@@ -46,6 +49,28 @@ type Redundancy struct {
 	CanLose int    `json:"can_lose"`
 	Why     string `json:"why,omitempty"` // the keys that set the limit; absent if the voters alone do
 }
+
+// RegionStatus says what the loss of all nodes in a region would mean, in addition to the nodes that
+// are down already.
+type RegionStatus struct {
+	Region    string   `json:"region"`
+	Voters    []string `json:"voters"`    // names
+	Reachable int      `json:"reachable"` // those of Voters that count toward the quorum now
+
+	// QuorumAfterLoss is kept, lost or unknown. It is unknown if it depends on where the voters
+	// without a region are.
+	QuorumAfterLoss string `json:"quorum_after_loss"`
+
+	// OnlyCopies names the keys and CAs in use that no node in another region is known to sign with.
+	OnlyCopies string `json:"only_copies,omitempty"`
+}
+
+// Values of RegionStatus.QuorumAfterLoss.
+const (
+	QuorumKept    = "kept"
+	QuorumLost    = "lost"
+	QuorumUnknown = "unknown"
+)
 
 // FormatStatus says which format the log entries have.
 type FormatStatus struct {
