@@ -155,6 +155,14 @@ type Keystore struct {
 	Why     Text   `json:"why"`
 
 	Algorithms []string `json:"algorithms,omitempty"` // for which it can make keys; missing = unknown
+
+	// SignMS is how long its recent signatures took, without waiting for their turn. It is absent if the
+	// node has not signed in the last minute, or does not report it.
+	SignMS *int64 `json:"sign_ms,omitempty"`
+	Slow   bool   `json:"slow,omitempty"`
+
+	// Failing means that it is so slow that signatures exceed request_age. Slow is then set too.
+	Failing bool `json:"failing,omitempty"`
 }
 
 // KeyCounts counts keys.
