@@ -27,14 +27,10 @@ func (s Status) voters() (set voterSet) {
 	return set
 }
 
-func (s Status) responds(id lifecycle.NodeID) bool {
-	return s.Known.Reachable == nil || s.Known.Reachable[id]
-}
-
 // helpsToCommit is false for a voter that is down, and for one that responds but does not vote.
 func (s Status) helpsToCommit(id lifecycle.NodeID) bool {
 	h := s.Known.Nodes[id]
-	return s.responds(id) && h.Probation == "" && h.Storage.Lost == nil && h.State != nonvoter
+	return s.countsForQuorum(id) && h.Probation == "" && h.Storage.Lost == nil && h.State != nonvoter
 }
 
 func (set voterSet) filter(keep func(voter) bool) voterSet {
@@ -104,7 +100,7 @@ func (s Status) Quorum() Quorum {
 			if n.Status == lifecycle.Member {
 				q.spare = append(q.spare, n.Name)
 			}
-		case !s.responds(n.ID):
+		case !s.countsForQuorum(n.ID):
 			q.silent = append(q.silent, n.Name)
 		default:
 			q.Reachable++
