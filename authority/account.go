@@ -19,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -251,6 +252,7 @@ func (s *Service) changeAccount(ctx context.Context, caller Caller, body command
 	if err := body.Check(); err != nil {
 		return Result{}, Refuse(state.Invalid, "", "%v", err)
 	}
+	requesttime.From(ctx).SetID(id.String())
 	req := Request{Caller: caller, RequestID: id.String(), Digest: sha256.Sum256(command.Marshal(body))}
 	return s.change(ctx, req, access.TokenSelf, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if t := v.Token(caller.TokenID); caller.KeyHash != nil && (t == nil || !bytes.Equal(t.Hash, caller.KeyHash)) {

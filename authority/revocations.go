@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -28,6 +29,7 @@ type committed struct {
 
 // commit proposes a command that was planned on v and whose dry run succeeded.
 func (s *Service) commit(ctx context.Context, v *state.View, cmd *command.Command) (committed, error) {
+	defer requesttime.Begin(ctx, requesttime.Commit).End()
 	e := committed{at: cmd.Header.At}
 	var err error
 	if r := batchable(v, cmd); r == nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -133,6 +134,7 @@ func (s *Service) Reached(o state.Outcome, l Level) (v *state.View, reached bool
 // It returns the last View it looked at. It works on every node, because levels depend only
 // on the replicated state.
 func (s *Service) Await(ctx context.Context, o state.Outcome, l Level) (v *state.View, reached bool) {
+	defer requesttime.Begin(ctx, requesttime.Excluded).End()
 	for {
 		v = s.ledger.View()
 		done, over := levelReached(v, o, l)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -20,6 +21,7 @@ const enqueueLimit = 2 * time.Second
 //
 // A leader that is not Ready refuses too, because it may not know all committed entries.
 func (n *Node) Propose(ctx context.Context, cmd *command.Command) (state.Outcome, error) {
+	defer requesttime.Begin(ctx, requesttime.Commit).End()
 	if !n.Leadership().Ready {
 		return state.Outcome{}, ledger.ErrNotLeader
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -119,6 +120,7 @@ func mayAnswer(at state.Position, p *readPoint, f ledger.Freshness, received, no
 
 // pause waits for the next Apply, or a tick to check the deadline.
 func (n *Node) pause(ctx context.Context, index uint64) error {
+	defer requesttime.Begin(ctx, requesttime.ReadPoint).End()
 	t := time.NewTimer(50 * time.Millisecond)
 	defer t.Stop()
 	select {
@@ -133,6 +135,7 @@ func (n *Node) pause(ctx context.Context, index uint64) error {
 // linearize gets a read point that begins after the call. If that fails for any reason, the
 // reader learns that this node has no fresh state and may ask another one.
 func (n *Node) linearize(ctx context.Context) error {
+	defer requesttime.Begin(ctx, requesttime.ReadPoint).End()
 	ctx, cancel := context.WithTimeout(ctx, readWait)
 	defer cancel()
 	err := n.renew(ctx)

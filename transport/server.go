@@ -71,7 +71,7 @@ func newServer(ctx context.Context, l net.Listener, h http.Handler, o ServerOpti
 	o.MaxConnections = cmp.Or(o.MaxConnections, DefaultConnections)
 	conns := newConnections(o.MaxConnections)
 	srv := &http.Server{
-		Handler:           boundBodies(o.Proxies.handler(limitAnonymous(ctx, h, o)), cmp.Or(o.BodyTimeout, wire.BodyTimeout)),
+		Handler:           boundBodies(o.Proxies.handler(NewSlowLog(o.Logger).handler(limitAnonymous(ctx, h, o))), cmp.Or(o.BodyTimeout, wire.BodyTimeout)),
 		ReadHeaderTimeout: cmp.Or(o.HeaderTimeout, wire.HeaderTimeout),
 		IdleTimeout:       wire.IdleTimeout,
 		WriteTimeout:      writeTimeout,

@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -100,7 +101,9 @@ func (d *Service) checkProof(ctx context.Context, s *sender, a *authorization, k
 	q := prove.Question{Challenge: kind, Name: strings.TrimPrefix(a.Name, "*."), Token: token, KeyAuthorization: token + "." + base64.RawURLEncoding.EncodeToString(print),
 		Networks: is.ACMEChallenges.Networks, Cluster: clusterHosts(v)}
 	r := lifecycle.Authorization{Status: lifecycle.NameProved, Challenge: kind}
+	span := requesttime.Begin(ctx, requesttime.Excluded) // it waits for the client's server
 	err = d.Prover.Prove(ctx, q)
+	span.End()
 	if f, ok := errors.AsType[*prove.Failure](err); ok {
 		r.Status, r.Problem, r.Detail = lifecycle.NameNotProved, f.Kind, f.Detail
 		d.failures.take(a.Account, d.Clock(), maxFailedValidations)

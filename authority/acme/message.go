@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -82,6 +83,9 @@ func (d *Service) verify(ctx context.Context, m *Message) (*sender, error) {
 		s.spki = s.account.Account.SPKI
 	} else if s.spki, err = x509.MarshalPKIXPublicKey(s.key.Key); err != nil {
 		return nil, refuse(BadPublicKey, "%v", err)
+	}
+	if s.account != nil && !s.account.Account.Unbound { // any caller can create an unbound account
+		requesttime.From(ctx).SetAuthenticated()
 	}
 	return s, d.takeNonce(jws.Nonce)
 }

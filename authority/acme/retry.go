@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -77,6 +78,7 @@ func (d *Service) issue(ctx context.Context, o *order, ask issuing.Order) (issue
 	defer func() { d.turns.end(err == nil) }()
 	for attempt := range maxAttempts {
 		ask.RequestID = o.requestID(attempt)
+		requesttime.From(ctx).SetID(ask.RequestID)
 		err = retryFor(ctx, attemptTime, isTransientOrBusy, func() (err error) {
 			began := time.Now()
 			ask.ReceivedAt = d.Elapsed()

@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 )
 
 func parse(der []byte) (*x509.Certificate, error) {
@@ -24,11 +25,12 @@ func parse(der []byte) (*x509.Certificate, error) {
 }
 
 // change is what the service needs to know of a change that a message asks for.
-func change(c authority.Caller, m []byte) (authority.Request, error) {
+func change(ctx context.Context, c authority.Caller, m []byte) (authority.Request, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return authority.Request{}, fmt.Errorf("make a request id: %w", err)
 	}
+	requesttime.From(ctx).SetID(id.String())
 	return authority.Request{Caller: c, RequestID: id.String(), Digest: sha256.Sum256(m)}, nil
 }
 
@@ -85,7 +87,7 @@ func (d *Service) Revoke(ctx context.Context, m Message) error {
 		}
 		caller = s.caller()
 	}
-	req, err := change(caller, s.payload)
+	req, err := change(ctx, caller, s.payload)
 	if err != nil {
 		return err
 	}

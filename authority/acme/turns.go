@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 )
 
 // Bounds of how many certificates a node makes for ACME clients at the same time.
@@ -29,6 +30,7 @@ type turns struct {
 
 // take waits for a turn, for some time at most.
 func (t *turns) take(ctx context.Context, limit time.Duration) error {
+	defer requesttime.Begin(ctx, requesttime.Queue).End()
 	t.mu.Lock()
 	if t.limit == 0 {
 		t.limit = manyTurns

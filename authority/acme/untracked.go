@@ -32,7 +32,7 @@ func (d *Service) revokeUntracked(ctx context.Context, s *sender, issuer string,
 	if old != nil && old.Reason != lifecycle.CertificateHold && !old.EscalatedBy(reason, lifecycle.ScopeCluster) {
 		return refuse(AlreadyRevoked, "the certificate was revoked at %s (%s)", old.At, old.Reason)
 	}
-	req, err := change(authority.Caller{Remote: s.remote}, s.payload)
+	req, err := change(ctx, authority.Caller{Remote: s.remote}, s.payload)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/requesttime"
 )
 
 // Options configure a journal.
@@ -121,6 +123,7 @@ func checkBatch(rs []Record) error {
 // caller may act then: the records survive a killed process. It must not answer anybody before
 // synced has returned nil, because a stop of the machine may lose them until then.
 func (j *Journal) Begin(ctx context.Context, rs ...Record) (synced func(context.Context) error, err error) {
+	defer requesttime.Begin(ctx, requesttime.Journal).End()
 	if err := checkBatch(rs); err != nil {
 		return nil, err
 	}
@@ -150,6 +153,7 @@ func (j *Journal) Begin(ctx context.Context, rs ...Record) (synced func(context.
 
 // synced waits for the sync of records that are written.
 func (j *Journal) synced(ctx context.Context, w *waiter) error {
+	defer requesttime.Begin(ctx, requesttime.Journal).End()
 	select {
 	case <-w.done: // mostly, because the caller has done something meanwhile
 	default:
@@ -274,6 +278,7 @@ func (j *Journal) encode(w *waiter, r *Record) error {
 }
 
 func (j *Journal) wait(ctx context.Context, w *waiter) (uint64, error) {
+	defer requesttime.Begin(ctx, requesttime.Journal).End()
 	if err := ctx.Err(); err != nil {
 		j.pool.Put(w)
 		return 0, fmt.Errorf("append audit record: %w", err)

@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority/batch"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -44,6 +45,7 @@ func (s *Service) record(ctx context.Context, set command.LoadedSet, item comman
 	if n := s.queue.Waiting(); n >= maxWaiting {
 		return fmt.Errorf("%w: %d confirmations wait to be recorded", ledger.ErrBusy, n)
 	}
+	defer requesttime.Begin(ctx, requesttime.Commit).End()
 	o, err := s.queue.Do(ctx, confirmation{set, item})
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -42,6 +43,7 @@ func (s *Service) checkIssue(v *state.View, it *command.IssueItem) error {
 }
 
 func (s *Service) announceOne(ctx context.Context, it *command.IssueItem) error {
+	defer requesttime.Begin(ctx, requesttime.Commit).End()
 	g, err := s.announced.Do(ctx, *it)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled):
@@ -72,6 +74,7 @@ func refuseUnsigned(it *command.IssueItem, g state.GroupOutcome) error {
 
 // recordOne records the signed certificate.
 func (s *Service) recordOne(ctx context.Context, j *issuance, sig []byte) (uint64, error) {
+	defer requesttime.Begin(ctx, requesttime.Commit).End()
 	der, err := j.draft.Assemble(sig)
 	if err != nil {
 		return 0, err

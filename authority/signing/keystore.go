@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/authority/internal/signqueue"
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -45,6 +46,7 @@ func (s *Signer) call(ctx context.Context, j *job, signatures int, fn func(conte
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("%w: %w: %w", hsm.ErrBusy, signqueue.ErrNotSent, err)
 		}
+		defer requesttime.Begin(ctx, requesttime.KeyStore).End()
 		inDevice, cancel := context.WithTimeout(context.WithoutCancel(ctx), j.limit-(s.Elapsed()-j.ReceivedAt))
 		defer cancel()
 		return fn(inDevice)

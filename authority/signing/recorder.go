@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/batch"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -57,6 +58,7 @@ func NewSignatureRecorder(record Record) *SignatureRecorder {
 // Record records a group and returns the index of its entry. After an error, nothing of the
 // group may be released.
 func (r *SignatureRecorder) Record(ctx context.Context, g command.SignatureGroup) (uint64, error) {
+	defer requesttime.Begin(ctx, requesttime.Commit).End()
 	d, err := r.groups.Do(ctx, g)
 	if err != nil {
 		return 0, notRecorded("it was not in the log in time: %v", err)

@@ -35,6 +35,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -188,6 +189,9 @@ func CheckMessageSize(alg lifecycle.Algorithm, size int64) error {
 func (s *Signer) sign(ctx context.Context, j *job, form string, inputs []Input) ([]Item, error) {
 	if len(inputs) == 0 || len(inputs) > MaxItems {
 		return nil, authority.Refuse(state.Invalid, fmt.Sprintf("send 1 to %d items", MaxItems), "%d items to sign", len(inputs))
+	}
+	if j.Renews != nil { // its route is anonymous, but it has proved possession of a key
+		requesttime.From(ctx).SetAuthenticated()
 	}
 	fault.Reached(fault.SignAdmitted)
 	items, tbs := make([]Item, len(inputs)), make([][]byte, len(inputs))

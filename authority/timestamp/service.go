@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 )
 
 // Anybody is the principal in the audit records of timestamps, because callers have no
@@ -74,16 +75,15 @@ func (s *Service) Stamp(ctx context.Context, r Request) (*Timestamp, error) {
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case s.slots <- struct{}{}:
-		defer func() { <-s.slots }()
-	case <-ctx.Done():
-		return nil, fmt.Errorf("wait for a turn: %w", ctx.Err())
+	if err := s.acquireSlot(ctx); err != nil {
+		return nil, err
 	}
+	defer func() { <-s.slots }()
 	serial, err := uuid.NewV7()
 	if err != nil {
 		return nil, fmt.Errorf("draw a serial number: %w", err)
 	}
+	requesttime.From(ctx).SetID(serial.String())
 	var by *signer
 	var info, signed []byte
 	st := signing.Structure{Verb: "timestamp.sign", Purpose: lifecycle.ForTimestamp, Make: func(a signing.Authorization) ([]byte, error) {
@@ -103,6 +103,16 @@ func (s *Service) Stamp(ctx context.Context, r Request) (*Timestamp, error) {
 		return nil, err
 	}
 	return &Timestamp{Body: encodeGranted(by, q.certs, info, signed, sig.Bytes), Deadline: sig.Deadline}, nil
+}
+
+func (s *Service) acquireSlot(ctx context.Context) error {
+	defer requesttime.Begin(ctx, requesttime.Queue).End()
+	select {
+	case s.slots <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("wait for a turn: %w", ctx.Err())
+	}
 }
 
 // choosePolicy returns the requested policy, or the key's first one if none was requested.

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/acme"
@@ -10,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport"
 	acmehttp "github.com/chancery-project/chancery/transport/acme"
 	"github.com/chancery-project/chancery/transport/peer"
 )
@@ -46,7 +48,10 @@ func (d *Daemon) relayACME(ctx context.Context, to lifecycle.NodeID, q acmehttp.
 		}
 		to = lead.Leader
 	}
-	return peer.Call[acmehttp.Request, acmehttp.Answer](ctx, d.client, to, verbACME, q)
+	transport.EnsureRequestID(ctx) // peer.Call sends it
+	a, err := peer.Call[acmehttp.Request, acmehttp.Answer](ctx, d.client, to, verbACME, q)
+	transport.NoteRelayed(ctx, a.Header, 0)
+	return a, err
 }
 
 // serveACME registers the handlers for requests that followers forward, and for members that
@@ -55,7 +60,12 @@ func serveACME(s *peer.Server, h *acmehttp.Handler, secrets *keyring.Ring, view 
 	peer.Handle(s, verbACMESecret, func(_ context.Context, from peer.From, _ empty) ([][]byte, error) {
 		return secrets.Share(view(), from.Node)
 	})
-	peer.Handle(s, verbACME, func(ctx context.Context, _ peer.From, q acmehttp.Request) (acmehttp.Answer, error) {
-		return h.Answer(ctx, q), nil
+	slow := transport.NewSlowLog(h.Logger)
+	peer.Handle(s, verbACME, func(ctx context.Context, from peer.From, q acmehttp.Request) (a acmehttp.Answer, _ error) {
+		slow.ServeRelayed(ctx, from.RequestID, func(ctx context.Context) (int, http.Header) {
+			a = h.Answer(ctx, q)
+			return a.Status, a.Header
+		})
+		return a, nil
 	})
 }

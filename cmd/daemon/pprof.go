@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"strconv"
+
+	"github.com/chancery-project/chancery/fsm/requesttime"
 )
 
 const maxProfileSeconds = 120
@@ -35,6 +37,7 @@ func checkProfileQuery(next http.Handler) http.Handler {
 				return
 			}
 		}
+		defer requesttime.Begin(r.Context(), requesttime.Excluded).End() // the caller chose the duration
 		next.ServeHTTP(w, r)
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/nodesign"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/peer"
 )
@@ -53,6 +54,7 @@ func (r *reporter) self() *authority.Peer { return r.service.Peer(r.node.NodeID(
 
 // Propose has the leader propose a command about this node.
 func (r *reporter) Propose(ctx context.Context, c command.Body) (state.Outcome, error) {
+	defer requesttime.Begin(ctx, requesttime.Commit).End()
 	i := slices.IndexFunc(nodeProposals, func(p nodeProposal) bool { return p.kind == c.Kind() })
 	if i < 0 {
 		return state.Outcome{}, fmt.Errorf("a node cannot propose %s about itself", c.Kind())

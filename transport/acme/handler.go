@@ -24,6 +24,7 @@ import (
 	"github.com/chancery-project/chancery/authority/acme"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -78,6 +79,7 @@ const maxBodyBytes = 64 << 10
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := Request{Method: r.Method, Host: r.Host, Path: r.URL.EscapedPath(), Type: r.Header.Get("Content-Type"), Remote: r.RemoteAddr}
+	requesttime.From(r.Context()).SetRoute(routePattern(q.Path))
 	a := h.receive(w, r, &q)
 	maps.Copy(w.Header(), a.Header)
 	if len(a.Body) > 0 && r.Method != http.MethodHead { // small clients read no chunks
@@ -147,6 +149,7 @@ var errAway = fmt.Errorf("no answer: %w", ledger.ErrNotLeader)
 
 // Answer answers a request on this node.
 func (h *Handler) Answer(ctx context.Context, q Request) Answer {
+	requesttime.From(ctx).SetRoute(routePattern(q.Path))
 	a, err := h.answer(ctx, &q)
 	a = h.show(&q, a, err)
 	if a.Status == http.StatusServiceUnavailable {
@@ -194,6 +197,21 @@ func (h *Handler) answer(ctx context.Context, q *Request) (a Answer, err error) 
 	}
 	return rt.answer(c, ctx, args)
 }
+
+// routePattern returns the pattern of a path for the log, or "" if no route matches.
+func routePattern(path string) string {
+	_, rest, _ := strings.Cut(strings.TrimPrefix(path, Prefix), "/")
+	what, _, _ := strings.Cut(rest, "/")
+	return routePatterns[what]
+}
+
+var routePatterns = func() map[string]string {
+	patterns := map[string]string{}
+	for what := range routes {
+		patterns[what] = Prefix + "{issuer}/" + what
+	}
+	return patterns
+}()
 
 // finish adds what every answer has.
 func (h *Handler) finish(q *Request, a Answer) Answer {

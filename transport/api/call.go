@@ -25,6 +25,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -73,9 +74,11 @@ type raw struct {
 // serve returns the handler of a route. It applies the limits, identifies the caller, calls
 // the route's function and writes the answer.
 func (a *API) serve(rt *route) http.HandlerFunc {
+	pattern := rt.method + " " + rt.pattern
 	return func(w http.ResponseWriter, r *http.Request) {
 		c := &call{API: a, w: w, r: a.withRelayedClient(r), route: rt, began: time.Now()}
 		defer c.recover()
+		requesttime.From(r.Context()).SetRoute(pattern)
 		defer c.releaseSlot()
 		if rt.kind == sign && a.Signer != nil {
 			c.receivedAt = a.Signer.Elapsed()
@@ -93,6 +96,7 @@ func (a *API) serve(rt *route) http.HandlerFunc {
 			err = c.signElsewhere(err)
 		}
 		c.releaseSlot()
+		c.reportWait()
 		switch {
 		case err != nil:
 			c.fail(err)
@@ -312,6 +316,7 @@ func (c *call) takeRequestID() error {
 			return wire.Errorf(wire.Invalid, "%s: %v", wire.HeaderRequestID, err)
 		}
 		c.requestID = id
+		requesttime.From(c.r.Context()).SetID(id)
 		c.r.Header[wire.HeaderRequestID] = []string{id}
 		return nil
 	}
@@ -320,6 +325,7 @@ func (c *call) takeRequestID() error {
 		return fmt.Errorf("draw a request id: %w", err)
 	}
 	c.requestID = id.String()
+	requesttime.From(c.r.Context()).SetID(c.requestID)
 	c.r.Header[wire.HeaderRequestID] = []string{c.requestID}
 	return nil
 }
@@ -500,6 +506,7 @@ func (c *call) done() {
 	if !c.route.anonymous() { // a relayed request has no caller here
 		transport.NoteAuthentication(c.r, c.authenticated || c.status < http.StatusMultipleChoices)
 	}
+	c.labelTimer()
 	c.route.metrics.Observe(c.status, took)
 	if ctx := context.Background(); c.Logger.Enabled(ctx, slog.LevelDebug) {
 		c.Logger.LogAttrs(ctx, slog.LevelDebug, "request", slog.String("route", c.route.name), slog.Int("status", c.status),

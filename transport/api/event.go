@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -156,6 +157,7 @@ func (c *call) poll(first uint64, hold time.Duration) (any, error) {
 
 // nextState waits for a newer state and switches to it. false = the time is up.
 func (c *call) nextState(until <-chan time.Time) bool {
+	defer requesttime.Begin(c.r.Context(), requesttime.Excluded).End()
 	c.counters.Held.Inc()
 	defer c.counters.Held.Dec()
 	l := c.Service.Ledger()

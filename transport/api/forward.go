@@ -112,7 +112,7 @@ func (c *call) sendTo(ctx context.Context, addr string) (*http.Response, error) 
 	}
 	req.Header[headerClientAddr] = []string{c.r.RemoteAddr}
 	req.Header.Del("X-Forwarded-For") // the leader may count this node among its trusted proxies
-	return c.ForwardTransport.RoundTrip(req)
+	return c.roundTrip(req)
 }
 
 // writeRelayed sends another node's response to the caller.

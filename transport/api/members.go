@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -63,6 +64,7 @@ func newMemberSlots() *memberSlots {
 }
 
 func (m *memberSlots) acquire(ctx context.Context, address string) (release func(), err error) {
+	defer requesttime.Begin(ctx, requesttime.Queue).End()
 	ctx, cancel := context.WithTimeout(ctx, maxCollectWait)
 	defer cancel()
 	share := m.shares[sha256.Sum256([]byte(address))[0]]

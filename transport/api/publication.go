@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -215,6 +216,7 @@ func (c *call) awaitLevel(k command.Kind, o state.Outcome, requestID string, l a
 	defer cancel()
 	c.counters.Held.Inc()
 	defer c.counters.Held.Dec()
+	defer requesttime.Begin(ctx, requesttime.Excluded).End()
 	tracker := &crlTracker{call: c, kind: k, outcome: o, requestID: requestID}
 	if confirms {
 		return c.awaitConfirmed(ctx, tracker)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -23,6 +24,7 @@ func (c *call) saveSnapshot() (any, error) {
 	if c.OnUnversionedSnapshot != nil && c.fromUnversionedSDK() {
 		c.OnUnversionedSnapshot(c.caller.Principal)
 	}
+	defer requesttime.Begin(c.r.Context(), requesttime.Excluded).End() // a download
 	w := &patientWriter{c: c, control: http.NewResponseController(c.w)}
 	waited := time.AfterFunc(headersAfter, w.promise)
 	err := c.Snapshot(c.r.Context(), w)

@@ -25,7 +25,9 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/transport/tlsmux"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 const (
@@ -46,6 +48,7 @@ type From struct {
 	Expired bool // its certificate is outside its validity period
 
 	Signature []byte // what the caller passed to CallSigned, unverified; nil = none
+	RequestID string // of the client's request that caused the call, unverified; "" = none
 }
 
 // Server serves the calls of other nodes.
@@ -97,7 +100,7 @@ func handle[Req, Resp any](s *Server, verb string, fn func(context.Context, From
 			writeError(w, fmt.Errorf("%w: no node identity", errDenied))
 			return
 		}
-		from := From{Node: p.NodeID, Remote: r.RemoteAddr, Expired: p.Expired(time.Now())}
+		from := From{Node: p.NodeID, Remote: r.RemoteAddr, Expired: p.Expired(time.Now()), RequestID: r.Header.Get(wire.HeaderRequestID)}
 		if s.Authorize != nil {
 			if err := s.Authorize(from, verb); err != nil {
 				writeError(w, fmt.Errorf("%w: %w", errDenied, err))
@@ -206,6 +209,7 @@ func CallStream[Req any](ctx context.Context, c *Client, node lifecycle.NodeID, 
 }
 
 func post[Req any](ctx context.Context, c *Client, node lifecycle.NodeID, verb string, req Req, signature []byte) (io.ReadCloser, error) {
+	defer requesttime.Begin(ctx, requesttime.OtherNode).End()
 	body, err := json.Marshal(req)
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", verb, err)
@@ -215,6 +219,9 @@ func post[Req any](ctx context.Context, c *Client, node lifecycle.NodeID, verb s
 		return nil, fmt.Errorf("call %s: %w", verb, err)
 	}
 	r.Header.Set("Content-Type", "application/json")
+	if id := requesttime.From(ctx).Labels().ID; id != "" {
+		r.Header.Set(wire.HeaderRequestID, id)
+	}
 	if signature != nil {
 		r.Header.Set(signatureHeader, base64.StdEncoding.EncodeToString(signature))
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish/ocsp"
 	"github.com/chancery-project/chancery/authority/timestamp"
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/acme"
@@ -195,6 +196,7 @@ func (p *Public) handler(pattern string, handle func(*call) error) http.HandlerF
 
 // serve answers one request, with an error if answer returns one, and counts it.
 func (p *Public) serve(w http.ResponseWriter, r *http.Request, name string, m *transport.RouteMetrics, answer func(*call) error) {
+	requesttime.From(r.Context()).SetRoute(name)
 	c := &call{Public: p, w: w, r: r, metrics: m, name: name, began: time.Now(), status: http.StatusOK}
 	defer c.recover()
 	if err := answer(c); err != nil {

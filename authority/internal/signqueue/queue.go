@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 )
 
 // ErrNotSent is part of every error of a Queue: the request did not reach the key store.
@@ -207,7 +208,9 @@ func (t *Ticket) acquire(ctx context.Context) (slot, error) {
 
 	w := q.push(t.flow)
 	q.mu.Unlock()
+	span := requesttime.Begin(ctx, requesttime.Queue)
 	s := w.await(ctx, left)
+	span.End()
 	q.mu.Lock()
 	end := time.Now()
 	if w.element != nil {

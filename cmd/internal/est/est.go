@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -110,6 +111,7 @@ func (c *call) run() error {
 	if rt == nil {
 		return wire.Errorf(wire.NotFound, "unknown label or operation: see est.labels in the node's configuration")
 	}
+	requesttime.From(c.r.Context()).SetRoute("est " + rt.operation)
 	if c.r.Method != rt.method {
 		c.w.Header().Set("Allow", rt.method)
 		return wire.Errorf(wire.MethodNotAllowed, "%s requires %s", rt.operation, rt.method)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -36,20 +37,27 @@ type generatedKey struct {
 	csr  string
 }
 
+func (c *call) acquireRSASlot() bool {
+	defer requesttime.Begin(c.r.Context(), requesttime.Queue).End()
+	select {
+	case c.rsaSlots <- struct{}{}:
+		return true
+	case <-time.After(rsaQueueTimeout):
+	case <-c.r.Context().Done():
+	}
+	return false
+}
+
 func (c *call) generateKey(keyType string, pkcs8 bool) (*generatedKey, error) {
 	t, ok := leafKeyTypes[keyType]
 	if !ok {
 		return nil, invalid("cannot generate a key of type %s, the first in the profile: send a CSR to sign", keyType)
 	}
 	if t.alg.IsRSA() {
-		select {
-		case c.rsaSlots <- struct{}{}:
-			defer func() { <-c.rsaSlots }()
-		case <-time.After(rsaQueueTimeout):
-			return nil, errRSABusy
-		case <-c.r.Context().Done():
+		if !c.acquireRSASlot() {
 			return nil, errRSABusy
 		}
+		defer func() { <-c.rsaSlots }()
 	}
 	private, err := hsm.GenerateInMemory(t.alg, t.bits)
 	if err != nil {

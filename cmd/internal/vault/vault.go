@@ -17,6 +17,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -166,6 +167,9 @@ func (h *Handler) Authenticates(r *http.Request) bool {
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := h.newCall(w, r)
+	if c.route != nil {
+		requesttime.From(r.Context()).SetRoute("vault " + c.route.pattern)
+	}
 	if err := c.run(); err != nil {
 		c.fail(err)
 	}

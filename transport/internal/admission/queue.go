@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/cpu"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 )
 
 // ErrBusy means that no slot became free in time.
@@ -54,6 +55,7 @@ func (q *queue) acquire(ctx context.Context) error {
 		default:
 		}
 	}
+	defer requesttime.Begin(ctx, requesttime.Queue).End()
 	defer q.queued.Add(-1)
 	if q.queued.Add(1) > maxQueued {
 		return ErrBusy

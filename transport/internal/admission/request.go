@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -118,6 +119,7 @@ func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, class C
 		}
 	}
 	if t.acquire() != nil {
+		requesttime.From(t).SetRoute("queue " + class.Name)
 		g.refuse(w, class)
 		return
 	}
@@ -172,6 +174,7 @@ func Admitted(ctx context.Context) bool { return ctx.Value(ticketKey{}) != nil }
 // Resume takes a slot again if the request has returned its own in order to wait.
 func Resume(ctx context.Context) {
 	if t, ok := ctx.Value(ticketKey{}).(*ticket); ok && !t.blocking && !t.held.Load() {
+		defer requesttime.Begin(ctx, requesttime.Queue).End()
 		t.queue.resume()
 		t.held.Store(true)
 	}
@@ -191,12 +194,14 @@ func LongPoll(ctx context.Context, wake <-chan struct{}, timeout time.Duration) 
 	}
 	defer leave()
 	t.release()
+	span := requesttime.Begin(ctx, requesttime.Excluded)
 	select {
 	case <-wake:
 	case <-time.After(timeout):
 	case <-t.gate.stopping.Done():
 	case <-ctx.Done():
 	}
+	span.End()
 	return true, t.acquire()
 }
 
