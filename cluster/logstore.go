@@ -130,6 +130,14 @@ func walPath(path string) string { return strings.TrimSuffix(path, ".db") + ".wa
 // the write-ahead file.
 func (s *LogStore) WriteAhead(on bool) { s.wal.on.Store(on) }
 
+// syncsPerBatch returns how many syncs StoreLogs usually needs.
+func (s *LogStore) syncsPerBatch() int {
+	if s.wal.on.Load() {
+		return 1
+	}
+	return 2
+}
+
 // Close completes and closes the bbolt file. Raft must be shut down.
 func (s *LogStore) Close() error { return s.wal.close() }
 

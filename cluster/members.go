@@ -294,6 +294,7 @@ func (n *Node) Status() Status {
 	}
 	s := Status{Leadership: n.Leadership(), State: strings.ToLower(n.raft.State().String()), Servers: servers}
 	mine := n.report()
+	mine.Disk = n.Disk() // before format 9, reports omit it
 	if s.Self {
 		s.Reports = append(n.peers.reports(n.Elapsed(), n.Wall()), mine)
 		return s

@@ -123,6 +123,9 @@ type Report struct {
 
 	// From Format 8 on.
 	FailingTasks map[string]string `json:"failing_tasks,omitempty"` // the last error, by what the task does
+
+	// From Format 9 on.
+	Disk DiskReport `json:"disk,omitzero"`
 }
 
 // LeaseReport describes a node's right to release signatures, as the node itself measures it.
@@ -172,6 +175,9 @@ func (n *Node) report() Report {
 	default:
 	}
 	r.Lease, r.RejectedSnapshot = n.leaseReport(v.Position().Index), n.rejectedSnapshot()
+	if reportsDisks(v) {
+		r.Disk = n.Disk()
+	}
 	n.Report(&r)
 	return r
 }

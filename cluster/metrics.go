@@ -18,6 +18,9 @@ var (
 	datedDesc     = clusterDesc("wall_clock_usable", "1 if this node's clock is accurate enough to sign data that contains a time, such as JWTs and certificates.")
 	waitingDesc   = clusterDesc("proposals_waiting", "Changes submitted to Raft that have not completed.")
 
+	diskSlowDesc    = prometheus.NewDesc("chancery_disk_slow", "1 if syncs of this node's Raft log or audit journal typically take 250 ms or more.", nil, nil)
+	diskFailingDesc = prometheus.NewDesc("chancery_disk_too_slow", "1 if syncs of this node's Raft log or audit journal typically take a second or more, which makes requests fail.", nil, nil)
+
 	usableDesc   = clusterDesc("lease_usable", "1 if this node has a valid lease. A lease is a time-limited permission to sign, granted by the leader.")
 	expiresDesc  = clusterDesc("lease_expires_seconds", "Time until this node's lease (its permission to sign, which the leader renews) expires. The value is 0 if the node has no lease.")
 	openDesc     = clusterDesc("fences_open", "Number of revocations and other restrictions that some node may not be enforcing yet.")
@@ -55,10 +58,11 @@ type collector struct{ node *Node }
 // Describe implements prometheus.Collector.
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{leaderDesc, termDesc, indexDesc, stalenessDesc, reachableDesc, datedDesc, waitingDesc,
-		usableDesc, expiresDesc, openDesc, settlingDesc, grantedDesc, refusedDesc, rejectedDesc} {
+		usableDesc, expiresDesc, openDesc, settlingDesc, grantedDesc, refusedDesc, rejectedDesc, diskSlowDesc, diskFailingDesc} {
 		out <- d
 	}
 	c.node.fences.metrics.Describe(out)
+	c.node.disks.seconds.Describe(out)
 }
 
 // Collect implements prometheus.Collector.
@@ -83,6 +87,10 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	gauge(datedDesc, truth(c.node.CheckClock() == nil))
 	gauge(waitingDesc, float64(len(c.node.proposals)))
 	c.leases(out, gauge)
+	disk := c.node.Disk()
+	gauge(diskSlowDesc, truth(disk.Slow))
+	gauge(diskFailingDesc, truth(disk.Failing))
+	c.node.disks.seconds.Collect(out)
 }
 
 func (c collector) leases(out chan<- prometheus.Metric, gauge func(*prometheus.Desc, float64)) {

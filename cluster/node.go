@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/guard"
 	"github.com/chancery-project/chancery/cluster/internal/commitfile"
+	"github.com/chancery-project/chancery/cluster/internal/syncmeter"
 	"github.com/chancery-project/chancery/cluster/lease"
 	"github.com/chancery-project/chancery/fsm"
 	"github.com/chancery-project/chancery/fsm/archive"
@@ -76,6 +77,7 @@ type Config struct {
 	maxAppendEntries int                                         // per Raft request: 256
 	wrapLogStore     func(raft.LogStore) raft.LogStore           // injects errors; may be nil
 	wrapSnapshots    func(raft.SnapshotStore) raft.SnapshotStore // injects delays; may be nil
+	syncProbe        func(dir string) error                      // syncmeter.SyncFile
 }
 
 // Streams are Raft's connections to other nodes, each authenticated by the other node's
@@ -106,6 +108,7 @@ type Node struct {
 	logs        *LogStore
 	base        atomic.Pointer[entryID] // see snapshotBase
 	watchdog    *Watchdog
+	disks       *diskMeters
 	lead        *leadership
 	refresh     *coalescer[readPoint] // runs newReadPoint
 	confirm     *coalescer[uint64]    // runs confirmRound: the confirmed term
@@ -197,6 +200,9 @@ func (c *Config) defaults() {
 	if c.HSM == nil {
 		c.HSM = func() (bool, string) { return true, "" }
 	}
+	if c.syncProbe == nil {
+		c.syncProbe = syncmeter.SyncFile
+	}
 	if c.Hold == nil {
 		c.Hold = func() string { return "" }
 	}
@@ -222,6 +228,7 @@ func Start(c Config) (*Node, error) {
 		holder: lease.NewHolder(c.ID, c.Clock, lease.DefaultTiming()), rates: lease.NewRateCheck(c.Clock), voter: lease.NewVoter(c.Clock)}
 	n.watchdog = NewWatchdog(StoreLimit, time.Now, func(reason string) { c.Fatal(fmt.Errorf("%s: %w", reason, errDisk)) })
 	n.watchdog.Start()
+	n.disks = newDiskMeters(n.watchdog.running)
 	if err := n.open(); err != nil {
 		n.watchdog.Stop()
 		return nil, err
@@ -247,6 +254,7 @@ func Start(c Config) (*Node, error) {
 	n.running.Go(func() { n.keepGuard(ctx) })
 	n.running.Go(func() { n.keepCommitIndex(ctx) })
 	n.running.Go(func() { n.keepEpoch(ctx) })
+	n.probeDisks(ctx)
 	return n, nil
 }
 
@@ -320,6 +328,7 @@ func (n *Node) open() (err error) {
 	if n.wrapLogStore != nil {
 		store = n.wrapLogStore(store)
 	}
+	store = measuredLog{LogStore: store, meter: n.disks.raft, syncs: logs.syncsPerBatch}
 	store = &raftLogStore{LogStore: store, fatal: n.Fatal, committed: n.queuedCommand, base: n.snapshotBase}
 	snapshots := machine.Snapshots()
 	if n.wrapSnapshots != nil {

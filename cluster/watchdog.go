@@ -46,6 +46,10 @@ type Watchdog struct {
 	nextID  uint64
 	fired   bool
 
+	began  time.Time
+	due    time.Time     // of the next check; zero unless the watchdog is running
+	waited time.Duration // the total delay of all checks
+
 	stop chan struct{}
 	done chan struct{}
 }
@@ -65,6 +69,7 @@ func NewWatchdog(limit time.Duration, now func() time.Time, exit func(reason str
 		exit:     exit,
 		yield:    runtime.Gosched,
 		lookAt:   now(),
+		began:    time.Now(),
 		calls:    map[uint64]storeCall{},
 		stop:     make(chan struct{}),
 		done:     make(chan struct{}),
@@ -120,12 +125,38 @@ func (w *Watchdog) look(cpuWait time.Duration) (reason string) {
 	return ""
 }
 
+// running is a clock that stands still while a check is overdue. So it leaves out the time in which
+// the process is paused, and most of the time in which it waits for a CPU.
+func (w *Watchdog) running() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := time.Now()
+	return now.Sub(w.began) - w.waited - w.overdue(now)
+}
+
+func (w *Watchdog) overdue(now time.Time) time.Duration {
+	if w.due.IsZero() {
+		return 0
+	}
+	return max(0, now.Sub(w.due))
+}
+
+// schedule records the delay of the previous check, and returns when the next one is due.
+func (w *Watchdog) schedule() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := time.Now()
+	w.waited += w.overdue(now)
+	w.due = now.Add(clock.UntilTick(w.interval))
+	return w.due
+}
+
 // Start checks the calls regularly until Stop.
 func (w *Watchdog) Start() {
 	go func() {
 		defer close(w.done)
 		for {
-			due := time.Now().Add(clock.UntilTick(w.interval))
+			due := w.schedule()
 			select {
 			case <-time.After(time.Until(due)):
 				// Go runs a goroutine that a timer wakes ahead of the run queue, so the timer is

@@ -158,7 +158,7 @@ func (t *tail) append(batch []*waiter, j *Journal) error {
 	if err := t.reserve(t.size + int64(len(out))); err != nil {
 		return err
 	}
-	if err := t.file.Datasync(); err != nil {
+	if err := j.observedSync(t.file); err != nil {
 		return fmt.Errorf("sync audit records: %w", err)
 	}
 	if err := j.checkLinked(t.info); err != nil {
@@ -168,6 +168,20 @@ func (t *tail) append(batch []*waiter, j *Journal) error {
 	t.size += int64(len(out))
 	t.records += records
 	return nil
+}
+
+// ObserveSyncs makes the journal call begin before each further sync of records, and end after it.
+func (j *Journal) ObserveSyncs(begin func() (end func(succeeded bool))) { j.beginSync.Store(&begin) }
+
+func (j *Journal) observedSync(f file) error {
+	begin := j.beginSync.Load()
+	if begin == nil {
+		return f.Datasync()
+	}
+	end := (*begin)()
+	err := f.Datasync()
+	end(err == nil)
+	return err
 }
 
 // reserve makes sure that zeros follow the lines, which end at size. Overwriting zeros that

@@ -49,6 +49,8 @@ type Journal struct {
 	maintenance sync.Mutex  // held while Seal or Prune changes the directory
 	rotateNext  atomic.Bool // the next record starts a new segment
 
+	beginSync atomic.Pointer[func() func(bool)] // see ObserveSyncs
+
 	// mu guards what callers and the committer share. Nobody holds it during I/O.
 	mu       sync.Mutex
 	queue    []*waiter

@@ -55,6 +55,7 @@ type NodeHealth struct {
 	FailingTasks    map[string]string // the last error of each background task that keeps failing
 
 	Storage Storage
+	Disk    DiskSpeed
 }
 
 // GuardState says whether a node has a rollback guard. It is empty if the node has turned its
@@ -283,6 +284,7 @@ func (p *problems) diskFilling(n *lifecycle.Node, h NodeHealth) {
 func (p *problems) lease(n *lifecycle.Node, h NodeHealth) {
 	switch {
 	case !n.Signs() || h.LeaseUsable || !h.Keystore.OK || p.Leader == "" || sealedWhole(n) || p.View.AwaitsConfirmation():
+	case p.diskDelaysLease(n):
 	case h.CatchingUp && h.AppliedIndex < p.View.Position().Index:
 		p.add(warning, codeNoLease, n.Name, "wait some seconds: chancery status --watch", "%s does not sign yet: it is catching up, and has %d of %d entries",
 			n.Name, h.AppliedIndex, p.View.Position().Index)

@@ -44,6 +44,7 @@ const (
 	codeNodeSealed          Code = "node_sealed"
 	codeNodeUnreachable     Code = "node_unreachable"
 	codeDiskFull            Code = "disk_full"
+	codeDiskSlow            Code = "disk_slow"
 	codeDiskLow             Code = "disk_low"
 	codeGuardMissing        Code = "guard_missing"
 	codeBackupsOff          Code = "backups_off"

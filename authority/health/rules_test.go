@@ -90,6 +90,15 @@ var ruleCases = []ruleCase{
 	{"disk_filling", critical(cluster, "node2", "full in 1.0 days"), func(w *world) { w.node2.DiskFullIn = new(day) }},
 	{"disk_filling", warns(cluster, "node2", "full in 13.0 days"), func(w *world) { w.node2.DiskFullIn = new(13 * day) }},
 	{"disk_filling", nil, func(w *world) { w.node2.DiskFullIn = new(14 * day) }},
+	{"disk_slow", warns(cluster, "node2", "a sync takes 1.5s, so its requests fail"), func(w *world) { w.node2.Disk = failingDisk }},
+	{"disk_slow", critical(cluster, "node2", "still leads because of a test; if all other voters"), func(w *world) {
+		w.promote(1, 2)
+		w.node2.Disk, w.status.Leader = failingDisk, w.nodes[1]
+	}},
+	{"disk_slow", nil, func(w *world) { w.node2.Disk, w.node2.State = failingDisk, "unreachable" }},
+	{"no_lease", nil, func(w *world) { w.node2.Disk, w.node2.LeaseUsable = failingDisk, false }},
+	{"no_lease", nil, func(w *world) { w.others.Disk, w.node2.LeaseUsable = failingDisk, false }},
+	{"no_lease", warns(cluster, "node2", "cannot sign"), func(w *world) { w.others.Disk, w.node2.LeaseUsable = slowDisk, false }},
 	{"disk_low", warns(cluster, "node2", "only 39 MiB free"), func(w *world) { w.node2.DiskFree = 39 << 20 }},
 	{"disk_low", nil, func(w *world) { w.node2.DiskFree = 256 << 20 }},
 	{"disk_low", nil, func(w *world) { w.node2.DiskFree, w.node2.DiskFull = 39<<20, true }},

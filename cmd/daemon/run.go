@@ -180,6 +180,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	if err = d.startClusterWithGuard(ctx); err != nil {
 		return err
 	}
+	d.journal.ObserveSyncs(d.node.BeginAuditSync)
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	d.cancel = cancel
 	if err = d.startAuthority(background); err != nil {

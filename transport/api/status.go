@@ -101,6 +101,9 @@ func nodeStatus(n *lifecycle.Node, h NodeHealth, heard bool, leader lifecycle.No
 		Lease:    wire.Lease{Usable: h.LeaseUsable, ExpiresInMS: ms(h.LeaseExpires), Why: wire.Text(h.LeaseWhy)},
 		Keystore: wire.Keystore{Driver: n.Driver, OK: h.Keystore.OK, Orphans: h.Orphans, Missing: h.Missing, Why: wire.Text(h.Keystore.Why)}}
 	w.BackupAt = wire.Time(h.BackupAt)
+	if h.Disk.Sync > 0 && h.State != string(health.Unreachable) {
+		w.Disk = &wire.Disk{SyncMS: float64(h.Disk.Sync.Microseconds()) / 1000, Slow: h.Disk.Slow, Failing: h.Disk.Failing}
+	}
 	if h.Version != "" {
 		w.Version = h.Version
 	}

@@ -112,6 +112,9 @@ type NodeStatus struct {
 	// BackupAt is when the node wrote its newest backup. It is absent if there is none, or that is not known.
 	BackupAt Time `json:"backup_at,omitempty"`
 
+	// Disk is absent if the node does not answer, or does not report its syncs.
+	Disk *Disk `json:"disk,omitempty"`
+
 	// Leader is the name of the leader that this node follows, or its own. It is absent if it has none, or that is not known.
 	Leader string `json:"leader,omitempty"`
 
@@ -138,6 +141,15 @@ const (
 	LinkRefused = "refused" // nothing listens on the peer's port, or a firewall rejects the connection
 	LinkFailed  = "failed"  // any other error, such as a failed TLS handshake
 )
+
+// Disk describes the syncs of the slower one of a node's Raft log and audit journal.
+type Disk struct {
+	SyncMS float64 `json:"sync_ms"` // how long its recent syncs typically took
+	Slow   bool    `json:"slow,omitempty"`
+
+	// Failing means that it is so slow that requests fail. Slow is then set too.
+	Failing bool `json:"failing,omitempty"`
+}
 
 // Lease is a node's right to release signatures.
 type Lease struct {

@@ -1,0 +1,27 @@
+package health_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/health"
+)
+
+var (
+	slowDisk    = health.DiskSpeed{Sync: 300 * time.Millisecond, Slow: true, Volume: "audit"}
+	failingDisk = health.DiskSpeed{Sync: 1500 * time.Millisecond, Slow: true, Failing: true, Volume: "raft", WhyLeading: "of a test"}
+)
+
+func TestSlowDiskIsNoticeUntilRequestsFail(t *testing.T) {
+	for _, disk := range []health.DiskSpeed{slowDisk, failingDisk} {
+		w := newWorld(t)
+		w.node2.Disk = disk
+		isDiskSlow := func(f health.Finding) bool { return f.Code == "disk_slow" }
+		problem := slices.ContainsFunc(w.input().Findings(), isDiskSlow)
+		notice := slices.ContainsFunc(w.input().Notices(), isDiskSlow)
+		if problem != disk.Failing || notice == disk.Failing {
+			t.Errorf("%+v: problem = %t, notice = %t", disk, problem, notice)
+		}
+	}
+}
