@@ -56,6 +56,9 @@ type measurement struct {
 	do    func(context.Context, *cluster) error
 }
 
+// slowLeaderName selects slowLeader, which starts its own clusters.
+const slowLeaderName = "slow-leader"
+
 const (
 	three = "ABC"
 	nine  = "AaaBbbCcc"
@@ -70,7 +73,7 @@ func names() (out []string) {
 	for _, m := range measurements {
 		out = append(out, m.name)
 	}
-	return out
+	return append(out, slowLeaderName)
 }
 
 func run(ctx context.Context, o options) error {
@@ -81,6 +84,19 @@ func run(ctx context.Context, o options) error {
 		}
 	}
 	fmt.Println("| measured | median | worst | runs | |\n|---|---|---|---|---|")
+	if err := runMeasurements(ctx, o, only); err != nil {
+		return err
+	}
+	if len(only) == 0 || slices.Contains(only, slowLeaderName) {
+		if err := slowLeader(ctx, o); err != nil {
+			return fmt.Errorf("measure %s: %w", slowLeaderName, err)
+		}
+	}
+	return nil
+}
+
+// runMeasurements runs the selected measurements. Those with the same nodes share a cluster.
+func runMeasurements(ctx context.Context, o options, only []string) error {
 	var c *cluster
 	defer func() {
 		if c != nil {
@@ -128,6 +144,9 @@ func row(what string, s series, note string) {
 }
 
 func short(d time.Duration) string {
+	if d == notRecovered {
+		return fmt.Sprintf("did not recover in %.0f s", recoveryLimit.Seconds())
+	}
 	if d < 10*time.Second {
 		return fmt.Sprintf("%d ms", d.Milliseconds())
 	}
