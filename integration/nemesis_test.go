@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -19,6 +20,9 @@ import (
 
 // envMinutes is how long the nemesis goes on; `make nemesis MINUTES=n` sets it.
 const envMinutes = "CHANCERY_NEMESIS_MINUTES"
+
+// completeRun is the length from which a run continues until it has had every lasting fault.
+const completeRun = 10 * time.Minute
 
 // nodeFault breaks something on or around one node and returns what ends it.
 type nodeFault struct {
@@ -149,7 +153,8 @@ func (s *scenarioRun) restart(n *node) {
 // TestNemesis breaks two to four things at once, each for one to ten seconds, again
 // and again, for as many minutes as the environment says; then checks the history. In `make test-all`
 // it is a quarter of a minute. During the faults, the nodes take frequent snapshots.
-// If the environment sets the length, anonymous load is a further fault in some rounds.
+// If the environment sets the length, anonymous load is a further fault in some rounds, and every
+// second round has a lasting fault: a slow disk, a slow key store or a partial partition.
 func TestNemesis(t *testing.T) {
 	t.Parallel()
 	random := seeded(t)
@@ -163,8 +168,9 @@ func TestNemesis(t *testing.T) {
 	}
 	c := startBreakable(t, random.Uint64(), 3, 1)
 	pki := c.foundPKIWith(&wire.Sharing{NoEscrow: true})
+	long := os.Getenv(envMinutes) != ""
 	var load *anonymousLoad
-	if os.Getenv(envMinutes) != "" { // it would starve the tests that run in parallel in CI
+	if long { // it would starve the tests that run in parallel in CI
 		load = pki.prepareAnonymousLoad()
 	}
 	s := c.startScenarios(random, traffic{slots: 6, shared: 1, every: 30 * time.Millisecond, think: 60 * time.Millisecond})
@@ -173,7 +179,13 @@ func TestNemesis(t *testing.T) {
 	s.r.awaitSharedSignature()
 	begun, spoken := time.Now(), time.Now()
 	played := map[string]int{}
-	for rounds := 1; time.Since(begun) < length; rounds++ {
+	reported := map[string]int{} // by code, the lasting faults during which the status had it
+	lasting := lastingFaults(random)
+	minRounds := 0
+	if length >= completeRun {
+		minRounds = 2 * len(lasting)
+	}
+	for rounds := 1; time.Since(begun) < length || rounds <= minRounds; rounds++ {
 		var names []string
 		var wg sync.WaitGroup
 		s.snapshotFrequently(true)
@@ -183,10 +195,29 @@ func TestNemesis(t *testing.T) {
 			played["anonymous load"]++
 			stopLoad = load.start(s)
 		}
+		hasLasting := long && rounds%2 == 0
+		var codes []string
+		if hasLasting {
+			if len(lasting) == 0 {
+				lasting = lastingFaults(random)
+			}
+			f, n := lasting[0], c.nodes[random.IntN(len(c.nodes))]
+			lasting = lasting[1:]
+			if f.onLeader {
+				n = c.leader()
+			}
+			m := f.choose(random, n)
+			lasts := minLasting + time.Duration(random.Int64N(int64(maxLasting-minLasting)))
+			names = append(names, fmt.Sprintf("%s (%s %s, for %s)", f.kind(), n.name, m.name, lasts.Round(time.Second)))
+			played[f.kind()]++
+			wg.Go(func() { codes = s.sustain(m, n, lasts) })
+			s.wait(time.Duration(random.Int64N(int64(lasts)))) // the others begin before, during or after a handover
+		}
 		for range 2 + random.IntN(3) {
-			m, n := nodeFaults[random.IntN(len(nodeFaults))], c.nodes[random.IntN(len(c.nodes))]
+			n := c.nodes[random.IntN(len(c.nodes))]
+			kind, m := chooseFault(random, n)
 			names = append(names, n.name+" "+m.name)
-			played[m.name]++
+			played[kind]++
 			lasts := time.Second + time.Duration(random.Int64N(int64(9*time.Second)))
 			wg.Go(func() {
 				undo := m.do(s, n)
@@ -198,23 +229,42 @@ func TestNemesis(t *testing.T) {
 		wg.Wait()
 		stopLoad()
 		s.snapshotFrequently(false) // or a slow install would always be followed by another
+		if hasLasting {
+			t.Logf("round %d: %s; the status had %v", rounds, strings.Join(names, ", "), codes)
+		}
 		s.repair()
+		if hasLasting {
+			s.measure(fmt.Sprintf("status clear after round %d", rounds), s.awaitNoPartialProblems())
+		}
+		for _, code := range codes {
+			reported[code]++
+		}
 		s.wait(time.Duration(random.Int64N(int64(2 * time.Second)))) // in health
 		if time.Since(spoken) > time.Minute {
 			spoken = time.Now()
 			t.Logf("%3.0f min: round %d, %d fences; last: %s", time.Since(begun).Minutes(), rounds, s.r.fences(), strings.Join(names, ", "))
 		}
 	}
+	if length >= completeRun {
+		s.checkDelays()
+	}
 	found := s.finish()
 	installs := 0
 	for _, n := range c.nodes {
 		installs += strings.Count(n.Text(), "copied to local snapshot")
-		if load != nil && strings.Contains(n.Text(), "the disk hangs") { // repair has restarted it
-			found = append(found, n.name+" exited because of a hung disk, but no fault touches the disk")
+		if long && strings.Contains(n.Text(), "the disk hangs") { // repair has restarted it
+			found = append(found, n.name+" exited because of a hung disk, but no sync was delayed beyond the watchdog's limit")
 		}
 	}
 	t.Logf("nemesis: %s, %v: %d fences, %d snapshot installs, %d violations", time.Since(begun).Round(time.Second), played, s.r.fences(), installs, len(found))
+	t.Logf("lasting faults with each code in the status: %v", reported)
 	reportViolations(t, found)
+	if long {
+		t.Logf("without callers, the status was clear after %s", s.awaitNoPartialProblems().Round(time.Second))
+	}
+	for _, n := range c.nodes {
+		pki.waitIssues(n)
+	}
 	pki.checkSharedCRLs()
 	checkAgreement(t, c)
 }

@@ -82,6 +82,7 @@ const (
 	SnapshotAsked    = "snapshot-asked"    // before a snapshot is installed
 	SnapshotRestored = "snapshot-restored" // after it has replaced the state, before the old log is deleted
 	ApplyBatch       = "apply-batch"       // before a batch is applied
+	DiskSync         = "disk-sync"         // before each fdatasync, as of the Raft log and the audit journal
 	KeyStoreSign     = "keystore-sign"     // a signature by the key store: also Fail and Wrong
 	KeyStoreState    = "keystore-state"    // its statement about itself: Fail is a device that is gone, Wrong another token
 )
