@@ -216,8 +216,10 @@ const headerWaited = "Chancery-Waited-Ms"
 
 // ReportWait adds the excluded time of a forwarded request to the header of its response.
 func ReportWait(ctx context.Context, response http.Header) {
-	waited := requesttime.From(ctx).Times()[requesttime.Excluded]
-	response[headerWaited] = []string{strconv.FormatInt(waited.Milliseconds(), 10)}
+	if t := requesttime.From(ctx); t != nil {
+		waited := t.Times()[requesttime.Excluded]
+		response[headerWaited] = []string{strconv.FormatInt(waited.Milliseconds(), 10)}
+	}
 }
 
 // NoteRelayed takes the request ID and the result of ReportWait from another node's response, which
