@@ -156,6 +156,11 @@ type KeyStoreReport struct {
 	Missing int    `json:"missing"`
 
 	Offers []lifecycle.Offer `json:"offers,omitempty"` // from Format 4 on, because older nodes refuse unknown fields
+
+	// From Format 9 on.
+	SignUS  int64 `json:"sign_us,omitempty"` // microseconds of a recent signature; 0 = unknown
+	Slow    bool  `json:"slow,omitempty"`
+	Failing bool  `json:"failing,omitempty"` // signatures exceed the age limit of requests
 }
 
 func reportMark(m state.Mark) ReportMark {

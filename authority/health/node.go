@@ -36,6 +36,7 @@ type NodeHealth struct {
 	LeaseWhy      string
 	CatchingUp    bool // it holds a lease for entries that it has not applied yet
 	Keystore      hsm.Health
+	KeyStoreSpeed KeyStoreSpeed
 	Orphans       int
 	Missing       int
 	ClockOffset   *time.Duration
@@ -209,7 +210,8 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	if n.Signer && !h.Keystore.OK {
 		p.add(critical, codeKeyStoreFailed, n.Name, "look at its log, on "+n.Name+": journalctl -u chancery; when the server is stopped: chancery keystore check", "the key store of %s does not work: %s", n.Name, h.Keystore.Why)
 	}
-	if h.Saturated && h.Keystore.OK {
+	p.failingKeyStore(n, h)
+	if h.Saturated && h.Keystore.OK && !h.KeyStoreSpeed.Failing {
 		p.add(warning, codeKeyStoreSaturated, n.Name, "give clients the addresses of all nodes; if all are saturated, add a signing node: chancery node token --help",
 			"the key store of %s has delayed or rejected requests for over a minute, because they arrive faster than it signs", n.Name)
 	}

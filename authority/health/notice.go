@@ -25,6 +25,7 @@ func (s Status) Notices() []Finding {
 	p.run(AboutCluster, func() { p.unconfirmedKeys(false) })
 	p.run(AboutCluster, p.missingRegions)
 	p.run(AboutCluster, func() { p.slowDisks(false) })
+	p.run(AboutCluster, p.slowKeyStores)
 	p.run(AboutConsumers, func() { p.consumerTokens(false) })
 	p.found = append(p.found, s.ProbeNotices()...)
 	p.run(AboutCluster, p.kitUnknown)

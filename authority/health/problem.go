@@ -57,6 +57,7 @@ const (
 	codeBackupFailed        Code = "backup_failed"
 	codeIDPUnreachable      Code = "idp_unreachable"
 	codeKeyStoreFailed      Code = "keystore_failed"
+	codeKeyStoreSlow        Code = "keystore_slow" // a notice while requests succeed
 	codeKeyStoreSaturated   Code = "keystore_saturated"
 	codeInstancesMissing    Code = "instances_missing"
 	codeOrphans             Code = "orphans"

@@ -121,6 +121,9 @@ var ruleCases = []ruleCase{
 	{"idp_unreachable", warns(cluster, "github", "no route"), func(w *world) { w.node2.UnreachableIDPs = map[string]string{"github": "no route"} }},
 	{"task_failing", warns(cluster, "node2", "keeps failing to sweep"), func(w *world) { w.node2.FailingTasks = map[string]string{"sweep": "refused"} }},
 	{"keystore_saturated", warns(cluster, "node2", "faster than it signs"), func(w *world) { w.node2.Saturated = true }},
+	{"keystore_slow", critical(cluster, "node2", "takes 3s or more"), func(w *world) {
+		w.node2.KeyStoreSpeed = health.KeyStoreSpeed{Signature: 3 * time.Second, Slow: true, Failing: true}
+	}},
 	{"keystore_failed", critical(cluster, "node2", "token gone"), func(w *world) { w.node2.Keystore = hsm.Health{Why: "token gone"} }},
 	{"instances_missing", critical(cluster, "node2", "2 key pairs"), func(w *world) { w.node2.Missing = 2 }},
 	{"orphans", warns(cluster, "node2", "2 key pairs"), func(w *world) { w.node2.Orphans = 2 }},

@@ -1,6 +1,10 @@
 package hsm
 
-import "context"
+import (
+	"context"
+	"fmt"
+	"time"
+)
 
 // Prober is implemented by drivers that can examine their device for `chancery keystore
 // check`.
@@ -9,6 +13,22 @@ type Prober interface {
 	// a test signature with an existing key, or with a key pair that exists only during the
 	// session. The error says which step failed, and the report then has the results so far.
 	Probe(ctx context.Context) (Report, error)
+}
+
+// SignatureTimer is implemented by drivers that can measure their device without using a stored key,
+// and without creating one.
+type SignatureTimer interface {
+	// TimeSignature returns how long the device took for one ECDSA signature with a temporary key.
+	TimeSignature(ctx context.Context) (time.Duration, error)
+}
+
+// TimeSignature measures s if it is a SignatureTimer, and otherwise returns ErrUnsupported.
+func TimeSignature(ctx context.Context, s KeyStore) (time.Duration, error) {
+	timer, ok := s.(SignatureTimer)
+	if !ok {
+		return 0, fmt.Errorf("%w: it has no temporary keys", ErrUnsupported)
+	}
+	return timer.TimeSignature(ctx)
 }
 
 // Report is the result of Probe.

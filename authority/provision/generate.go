@@ -192,7 +192,9 @@ func (r *Reconciler) findOrGenerate(ctx context.Context, view *state.View, h hol
 	if r.Store.Driver() != hsm.DriverSoft {
 		defer func() { r.noteDuration(h.k, time.Since(began)) }()
 	}
+	r.generations.begin()
 	o, err = r.Store.Generate(ctx, hsm.Spec{ID: hsm.ObjectID(h.i.CKAID), Alg: h.k.Alg, Bits: h.k.Bits, Label: labelOf(h.i.Key, h.i.Version)})
+	r.generations.end()
 	if err != nil {
 		return o, fmt.Errorf("generate key pair: %w", err)
 	}

@@ -65,6 +65,8 @@ type Reconciler struct {
 	quarantine atomic.Pointer[problems] // replaced, never changed in place
 	firstUse   firstUse
 
+	generations generations
+
 	removals chan removal
 	unused   sync.Mutex // held by noteUnused
 

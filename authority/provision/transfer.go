@@ -218,7 +218,9 @@ func (r *Reconciler) announce(ctx context.Context, view *state.View, t *lifecycl
 		}
 	}
 	a.started = true
+	r.generations.begin()
 	spki, err := hsm.TransportKeyFor(ctx, store, spec)
+	r.generations.end()
 	if errors.Is(err, hsm.ErrExists) { // a former holder still has its copy
 		o, err := r.find(ctx, t.CKAID)
 		if err != nil {
@@ -249,7 +251,9 @@ func (r *Reconciler) deal(ctx context.Context, view *state.View, t *lifecycle.Tr
 	if escrow := view.Version(t.Key, t.Version).Shared.EscrowKey; escrow != nil {
 		recipients = append(recipients, escrow)
 	}
+	r.generations.begin()
 	dealt, err := store.Deal(ctx, specOf(view, t), recipients)
+	r.generations.end()
 	if errors.Is(err, hsm.ErrCannotWrap) {
 		if !r.DealInMemory {
 			return fmt.Errorf("%w (see keystore.generate_in_memory)", err)

@@ -55,16 +55,23 @@ func (s *Signer) call(ctx context.Context, j *job, signatures int, fn func(conte
 
 // enqueue gives j a ticket, which the caller must close, unless the key store has no time for it.
 func (s *Signer) enqueue(ctx context.Context, j *job, signatures int) (err error) {
+	urgent := j.use == state.ForNode || (j.use == state.BeforeActive && j.needs == "")
+	if j.use == state.ForCaller || j.use == state.ForAnybody { // other work may need this very node
+		if err := s.checkSpeed(j); err != nil {
+			return s.refused(j.Request, err)
+		}
+	}
 	timeout := j.limit - (s.Elapsed() - j.ReceivedAt)
 	if deadline, ok := ctx.Value(callerDeadlineKey{}).(time.Time); ok {
 		timeout = min(timeout, time.Until(deadline))
 	}
 	j.ticket, err = s.queue.Admit(signqueue.Request{
 		Principal:  j.Caller.Principal,
-		Urgent:     j.use == state.ForNode || j.use == state.BeforeActive && j.needs == "",
+		Urgent:     urgent,
 		Kind:       signqueue.Kind{Alg: j.alg(), SPKISize: len(j.right.Instance.SPKI), SizeClass: bits.Len(uint(j.largest / (2 * MaxMessageBytes)))},
 		Signatures: signatures,
 		Timeout:    timeout,
+		MaxAge:     j.limit,
 	})
 	if err != nil {
 		return s.refused(j.Request, err)

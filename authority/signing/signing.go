@@ -70,6 +70,14 @@ type Config struct {
 
 	// Limits has the Driver, Concurrency and QueueMax of Store, before WithDefaults.
 	Limits hsm.Config
+
+	// BetterNode returns a reachable node that is better able to sign and for which holdsKey is true, or
+	// nil. It is called only while the key store is too slow. Without it, every request is tried.
+	BetterNode func(holdsKey func(*lifecycle.Node) bool) *lifecycle.Node
+	// Generating reports whether Store has been generating keys since a time; nil = never.
+	Generating func(since time.Time) bool
+	// ObserveSignature, if set, receives the time that Store took for each signature.
+	ObserveSignature func(time.Duration)
 }
 
 // Signer signs with this node's instances.
@@ -96,7 +104,9 @@ func New(c Config) *Signer {
 	if c.Sealed == nil {
 		c.Sealed = func(lifecycle.KeyID) *lifecycle.Seal { return nil }
 	}
-	return &Signer{Config: c, queue: signqueue.New(c.Limits), recorder: NewSignatureRecorder(c.Record)}
+	queue := signqueue.New(c.Limits)
+	queue.Observe, queue.Generating = c.ObserveSignature, c.Generating
+	return &Signer{Config: c, queue: queue, recorder: NewSignatureRecorder(c.Record)}
 }
 
 // Request has what every request for a signature needs.

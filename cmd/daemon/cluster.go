@@ -82,6 +82,7 @@ func (d *Daemon) report(r *cluster.Report) {
 	d.reportRisks(r)
 	h := d.store.Health()
 	r.KeyStore = cluster.KeyStoreReport{Driver: d.store.Driver(), OK: h.OK, Why: h.Why}
+	d.reportKeyStoreSpeed(&r.KeyStore)
 	if d.releasing.Load() != nil { // set after provision
 		s := d.provision.State()
 		r.KeyStore.Orphans, r.KeyStore.Missing = s.Orphans, s.Missing

@@ -30,6 +30,8 @@ func (d *Daemon) registerMetrics() {
 	gauge("provision_missing", "Key pairs that this node should have, but that are missing from its key store.", func() float64 { return float64(d.provision.State().Missing) })
 	gauge("provision_quarantined", "Key pairs that this node refuses to sign with, for example because the key store returns a different public key than the cluster recorded.", func() float64 { return float64(len(d.provision.State().Quarantined)) })
 	gauge("keystore_ok", "1 if the key store is responding.", func() float64 { return one(d.store.Health().OK) })
+	gauge("keystore_slow", "1 if the key store's recent signatures were slow, whether or not requests fail.", func() float64 { return one(d.signer.Speed().Slow) })
+	gauge("keystore_too_slow", "1 if the key store's signatures exceed request_age, so that requests fail on this node.", func() float64 { return one(d.signer.Speed().Failing) })
 	counter("keystore_busy_seconds_total", "Time that the key store would have needed for its signatures at its highest observed rate. The rate of this counter is its utilization.", func() float64 { return d.signer.QueueStats().Busy.Seconds() })
 	counter("keystore_calls_total", "Signing calls that reached the key store.", func() float64 { return float64(d.signer.QueueStats().Calls) })
 	counter("keystore_queue_seconds_total", "Time that signing calls waited for the key store.", func() float64 { return d.signer.QueueStats().Waited.Seconds() })
@@ -53,6 +55,12 @@ func (d *Daemon) registerMetrics() {
 	gauge("cluster_certificate_expires_seconds", "Time until this node's TLS certificate expires.", func() float64 {
 		return time.Until(d.cert.Leaf().NotAfter).Seconds()
 	})
+}
+
+func newSignatureHistogram() prometheus.Histogram {
+	return prometheus.NewHistogram(prometheus.HistogramOpts{Name: "chancery_keystore_sign_seconds",
+		Help:    "Time that the key store took for a signature, without waiting for its turn. A call that exceeds request_age counts until the node abandons it.",
+		Buckets: []float64{.001, .005, .025, .1, .25, .5, 1, 1.5, 2.5, 5, 10}})
 }
 
 func one(b bool) float64 {

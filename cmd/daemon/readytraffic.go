@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
@@ -25,63 +26,155 @@ type trafficCheck struct {
 	view  func() *state.View
 	peers http.RoundTripper
 
-	mu      sync.Mutex // held during the probes, so that callers share one result
-	checked time.Time
-	err     error
+	// impaired returns why this node fails for=sign or for=healthy. nil = it never does.
+	impaired func() error
+
+	mu     sync.Mutex // guards the fields below; callers share their results, which bounds the work
+	limits map[lifecycle.NodeID]string
+	readAt time.Time // of limits
+	search *nodeSearch
 }
 
 // check returns why a load balancer should prefer another node.
 func (c *trafficCheck) check() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if time.Since(c.checked) >= trafficCheckTTL {
-		c.err = c.findBetterNode(c.view())
-		c.checked = time.Now()
+	limit := c.signingLimits()[c.self]
+	var why error
+	switch {
+	case limit != "":
+		why = errors.New("this node " + limit)
+	case c.impaired != nil:
+		why = c.impaired()
 	}
-	return c.err
-}
-
-func (c *trafficCheck) findBetterNode(v *state.View) error {
-	limits := signingLimits(v)
-	if limits[c.self] == "" {
+	if why == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), trafficProbeTimeout)
-	defer cancel()
-	nodes := v.Nodes()
-	ready := make(chan *lifecycle.Node, len(nodes))
-	for _, n := range nodes {
-		go func() {
-			if limits[n.ID] != "" || !c.passes(ctx, n, transport.ReadyForSign) || !c.passes(ctx, n, "") {
-				ready <- nil
-				return
-			}
-			ready <- n
-		}()
-	}
-	for range nodes {
-		if n := <-ready; n != nil {
-			return fmt.Errorf("this node %s, and %s is ready to sign", limits[c.self], n.Name)
-		}
+	if n := c.betterNode(func(*lifecycle.Node) bool { return true }); n != nil {
+		return fmt.Errorf("%w, and %s is ready to sign", why, n.Name)
 	}
 	return nil
 }
 
-func (c *trafficCheck) passes(ctx context.Context, n *lifecycle.Node, readyFor string) bool {
-	url := "https://" + n.Addrs.API + wire.PathReady
-	if readyFor != "" { // the API rejects an empty value
-		url += "?for=" + readyFor
+func (c *trafficCheck) signingLimits() map[lifecycle.NodeID]string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.readAt) >= trafficCheckTTL {
+		c.limits, c.readAt = signingLimits(c.view()), time.Now()
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodHead, url, nil)
+	return c.limits
+}
+
+// betterNode returns a suitable node that has no reason to step back, or nil.
+func (c *trafficCheck) betterNode(suitable func(*lifecycle.Node) bool) *lifecycle.Node {
+	limits := c.signingLimits()
+	c.mu.Lock()
+	if c.search == nil || time.Since(c.search.began) >= trafficCheckTTL {
+		c.search = c.startSearch(limits)
+	}
+	search := c.search
+	c.mu.Unlock()
+	return search.await(suitable)
+}
+
+// discardSearch must be called when this node passes a peer's probe. That peer may step back now, so an
+// earlier result in its favor could make each node step back for the other.
+func (c *trafficCheck) discardSearch() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.search != nil && c.limits[c.self] == "" { // no peer steps back for a node with a limit
+		c.search = nil
+	}
+}
+
+// nodeSearch is one round of probes.
+type nodeSearch struct {
+	began   time.Time
+	changed *sync.Cond // its lock guards the fields below
+	pending int
+	passed  []*lifecycle.Node
+}
+
+func (c *trafficCheck) startSearch(limits map[lifecycle.NodeID]string) *nodeSearch {
+	nodes := c.view().Nodes()
+	s := &nodeSearch{began: time.Now(), changed: sync.NewCond(new(sync.Mutex)), pending: len(nodes)}
+	for _, n := range nodes {
+		go func() {
+			passes := n.ID != c.self && n.Signs() && limits[n.ID] == "" && c.passes(n)
+			s.changed.L.Lock()
+			defer s.changed.L.Unlock()
+			if passes {
+				s.passed = append(s.passed, n)
+			}
+			s.pending--
+			s.changed.Broadcast()
+		}()
+	}
+	return s
+}
+
+// await returns the first suitable node that passes, without waiting for unreachable ones.
+func (s *nodeSearch) await(suitable func(*lifecycle.Node) bool) *lifecycle.Node {
+	s.changed.L.Lock()
+	defer s.changed.L.Unlock()
+	for {
+		for _, n := range s.passed {
+			if suitable(n) {
+				return n
+			}
+		}
+		if s.pending == 0 {
+			return nil
+		}
+		s.changed.Wait()
+	}
+}
+
+// passes reports whether n is ready and unimpaired. The probes overlap, because n may be far away.
+func (c *trafficCheck) passes(n *lifecycle.Node) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), trafficProbeTimeout)
+	defer cancel()
+	ready := make(chan bool, 1)
+	go func() { ready <- c.probe(ctx, n, "") == http.StatusOK }()
+	const forSign = "?for=" + transport.ReadyForSign
+	status := c.probe(ctx, n, forSign+"&for="+transport.ReadyForHealthy)
+	if status == http.StatusBadRequest { // an older release, which steps back only for its signing limits
+		status = c.probe(ctx, n, forSign)
+	}
+	return <-ready && status == http.StatusOK
+}
+
+// probe returns the status of n's response, or 0 if there is none.
+func (c *trafficCheck) probe(ctx context.Context, n *lifecycle.Node, query string) int {
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, "https://"+n.Addrs.API+wire.PathReady+query, nil)
 	if err != nil {
-		return false
+		return 0
 	}
 	resp, err := c.peers.RoundTrip(req)
 	if err != nil {
-		return false
+		return 0
 	}
 	defer resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
+	return resp.StatusCode
+}
+
+// checkHealthy returns why requests fail on this node, although it may hold a lease.
+func (d *Daemon) checkHealthy() error {
+	switch {
+	case d.signer.Speed().Failing:
+		return errors.New("the key store of this node is too slow")
+	case d.node.Disk().Failing:
+		return errors.New("the disk of this node is too slow")
+	case d.node.Leadership().Leader == "":
+		return errors.New("this node has no leader")
+	}
+	return nil
+}
+
+// impaired returns why this node would not pass the probes of trafficCheck.passes.
+func (d *Daemon) impaired() error {
+	if err := d.checkHealthy(); err != nil {
+		return err
+	}
+	return d.readyFor(transport.ReadyForSign)
 }
 
 // signingLimits returns a reason for each node that is not a signer, or whose key pair for an active

@@ -1,8 +1,10 @@
 package daemon
 
 import (
+	"errors"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -44,5 +46,61 @@ func TestTrafficCheckFailsOnlyIfAnotherNodeIsBetter(t *testing.T) {
 		if err := check.check(); (err != nil) != c.fails {
 			t.Errorf("%s: got %v", c.name, err)
 		}
+	}
+}
+
+// peerProbes responds to /readyz with the status that it returns for the values of "for".
+type peerProbes func(values []string) int
+
+func (p peerProbes) RoundTrip(r *http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: p(r.URL.Query()["for"]), Body: http.NoBody}, nil
+}
+
+func TestImpairedNodeStepsBackOnlyForAHealthyOne(t *testing.T) {
+	l := ledgertest.New(t)
+	self := ledgertest.GenesisIn(t, l, command.MaxFormat, "n1", "node2")[0]
+	statusIf := func(value string, status int) peerProbes {
+		return func(values []string) int {
+			if slices.Contains(values, value) {
+				return status
+			}
+			return http.StatusOK
+		}
+	}
+	healthy, slow := statusIf("healthy", http.StatusOK), errors.New("slow")
+	for _, c := range []struct {
+		name  string
+		own   error
+		peer  peerProbes
+		fails bool
+	}{
+		{"both are healthy", nil, healthy, false},
+		{"the peer is healthy", slow, healthy, true},
+		{"the peer is slow too", slow, statusIf("healthy", http.StatusServiceUnavailable), false},
+		{"the peer has no lease", slow, statusIf("sign", http.StatusServiceUnavailable), false},
+		{"the peer runs an older release", slow, statusIf("healthy", http.StatusBadRequest), true},
+	} {
+		check := trafficCheck{self: self, view: l.View, peers: c.peer, impaired: func() error { return c.own }}
+		if err := check.check(); (err != nil) != c.fails {
+			t.Errorf("%s: got %v", c.name, err)
+		}
+	}
+}
+
+func TestNodesNeverStepBackForEachOther(t *testing.T) {
+	l := ledgertest.New(t)
+	self := ledgertest.GenesisIn(t, l, command.MaxFormat, "n1", "node2")[0]
+	var peerStatus atomic.Int64
+	peerStatus.Store(http.StatusOK)
+	check := trafficCheck{self: self, view: l.View, impaired: func() error { return errors.New("slow") },
+		peers: peerProbes(func([]string) int { return int(peerStatus.Load()) })}
+	if check.check() == nil {
+		t.Fatal("the node does not step back for a healthy peer")
+	}
+	// The peer becomes slow, and its probe finds this node healthy for a moment.
+	peerStatus.Store(http.StatusServiceUnavailable)
+	check.discardSearch()
+	if err := check.check(); err != nil {
+		t.Errorf("the node still steps back: %v", err)
 	}
 }

@@ -35,6 +35,7 @@ func (d *Daemon) clusterStatus(ctx context.Context) api.ClusterStatus {
 		}
 		if r.Node == d.node.NodeID() { // before format 8, reports omit them
 			h.FailingTasks = d.failingTasks()
+			h.KeyStoreSpeed = d.keyStoreSpeed()
 		}
 		if !heard {
 			h.ClockOffset = nil // unknown at present
@@ -103,6 +104,7 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 	h.Storage.Rollback, h.BackupAt = r.Rollback, lifecycle.Instant(r.BackupMS)
 	h.FailingTasks = r.FailingTasks
 	h.Disk = health.DiskSpeed{Sync: r.Disk.Sync(), Slow: r.Disk.Slow, Failing: r.Disk.Failing, Volume: r.Disk.Volume, WhyLeading: r.Disk.WhyLeading}
+	h.KeyStoreSpeed = reportedKeyStoreSpeed(r.KeyStore)
 	h.DiskFree, h.Guard, h.Saturated = r.DiskFree, health.GuardState(r.Guard), r.Saturated
 	if s := r.RejectedSnapshot; s != nil && s.Unsigned { // the leader resolves the other reasons by itself
 		h.Storage.UnsignedSnapshot = s.Reason

@@ -12,7 +12,7 @@ const queryFor = "for" // what the node must be ready for
 
 func init() {
 	declare(probing("live", wire.PathLive, "Whether the process answers", (*call).live))
-	declare(probing("ready", wire.PathReady, "Whether the node can serve reads; for=fresh also requires a quorum, for=sign the ability to sign, and for=traffic that no other node is better able to sign", (*call).ready, queryFor))
+	declare(probing("ready", wire.PathReady, "Whether the node can serve reads; for=fresh also requires a quorum, for=sign the ability to sign, for=traffic that no other node is better able to sign, and for=healthy a leader and a fast enough disk and key store; repeat for to combine them", (*call).ready, queryFor))
 }
 
 // probing is a GET for supervisors and load balancers. They send parameters that we do not
@@ -25,14 +25,11 @@ func probing(name, pattern, summary string, handle func(*call) (any, error), que
 func (c *call) live() (any, error) { return c.healthAnswer(nil), nil }
 
 func (c *call) ready() (any, error) {
-	what := c.query.Get(queryFor)
-	if err := transport.CheckReadyFor(what); err != nil {
+	why, err := transport.CheckReady(c.Ready, c.query[queryFor])
+	if err != nil {
 		return nil, err
 	}
-	if c.Ready == nil {
-		return c.healthAnswer(nil), nil
-	}
-	return c.healthAnswer(c.Ready(what)), nil
+	return c.healthAnswer(why), nil
 }
 
 func (c *call) healthAnswer(why error) wire.Health {

@@ -30,7 +30,7 @@ func (c *call) parseQuery() error {
 			continue
 		case !slices.Contains(c.route.query, name):
 			return wire.Errorf(wire.Invalid, "unknown query parameter %.40q: %s takes %v", name, c.route.pattern, c.route.query)
-		case len(values) > 1:
+		case len(values) > 1 && c.route.kind != probe: // a probe combines its checks
 			return wire.Errorf(wire.Invalid, "query parameter %s is given %d times", name, len(values))
 		}
 		if values[0] = strings.TrimSpace(values[0]); values[0] == "" && !slices.Contains(emptyParameters, name) {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -9,14 +10,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// signElsewhere handles a request for a key that this node cannot sign with. It returns refusal
-// unless another node has responded.
+// signElsewhere handles a request for a key that this node cannot sign with, or not in time. It
+// returns refusal unless another node has responded.
 //
 // A request for this node's own address is only refused, because that caller chose the node. Any
 // other request came through a load balancer. It is relayed if the other node can authenticate it:
@@ -24,7 +26,7 @@ import (
 // holder gets the addresses of the signers, and can reach them through a tunnel. So does the
 // caller of an upload, because a relay could not send the message within the age limit.
 func (c *call) signElsewhere(refusal error) error {
-	if c.signsWith == (keyChoice{}) || c.streamed || transport.Failure(refusal).Code != wire.InstanceNotHere || len(c.r.Header[headerForwarded]) > 0 {
+	if c.signsWith == (keyChoice{}) || c.streamed || !signsElsewhere(refusal) || len(c.r.Header[headerForwarded]) > 0 {
 		return refusal
 	}
 	v := c.Service.View()
@@ -47,6 +49,11 @@ func (c *call) signElsewhere(refusal error) error {
 	c.w.Header().Set(wire.HeaderSigners, strings.Join(signers, ","))
 	c.w.Header().Set("Connection", "close") // the balancer may send a retry to another node
 	return refusal
+}
+
+// signsElsewhere reports whether another node may sign what this one has refused.
+func signsElsewhere(refusal error) bool {
+	return errors.Is(refusal, signing.ErrTooSlow) || transport.Failure(refusal).Code == wire.InstanceNotHere
 }
 
 // keyChoice is the key that a request signs with.

@@ -104,6 +104,9 @@ func nodeStatus(n *lifecycle.Node, h NodeHealth, heard bool, leader lifecycle.No
 	if h.Disk.Sync > 0 && h.State != string(health.Unreachable) {
 		w.Disk = &wire.Disk{SyncMS: float64(h.Disk.Sync.Microseconds()) / 1000, Slow: h.Disk.Slow, Failing: h.Disk.Failing}
 	}
+	if speed := h.KeyStoreSpeed; speed.Signature > 0 && h.State != unreachable {
+		w.Keystore.SignMS, w.Keystore.Slow, w.Keystore.Failing = ms(&speed.Signature), speed.Slow, speed.Failing
+	}
 	if h.Version != "" {
 		w.Version = h.Version
 	}

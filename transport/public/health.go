@@ -19,14 +19,11 @@ func (c *call) live() error { return c.health(nil) }
 
 // ready reports whether this node can answer reads or, with ?for=sign, also sign.
 func (c *call) ready() error {
-	what := c.r.URL.Query().Get("for")
-	if err := transport.CheckReadyFor(what); err != nil {
+	why, err := transport.CheckReady(c.Ready, c.r.URL.Query()["for"])
+	if err != nil {
 		return err
 	}
-	if c.Ready == nil {
-		return c.health(nil)
-	}
-	return c.health(c.Ready(what))
+	return c.health(why)
 }
 
 func (c *call) health(why error) error {

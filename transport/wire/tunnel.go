@@ -7,7 +7,7 @@ const (
 	QueryTo        = "to"
 	TunnelProtocol = "chancery-tunnel"
 
-	// HeaderSigners may accompany InstanceNotHere. It lists the API addresses of the nodes that
-	// can sign with the key, separated by commas.
+	// HeaderSigners may accompany InstanceNotHere or KeystoreUnavailable.
+	// It lists the API addresses of the nodes that can sign with the key, separated by commas.
 	HeaderSigners = "Chancery-Signers"
 )

@@ -121,3 +121,16 @@ func testProbe(t *testing.T, f Factory) {
 		Generate(t, ks, f.one())
 	}
 }
+
+func testTimeSignature(t *testing.T, f Factory) {
+	ks := open(t, f)
+	Generate(t, ks, f.one())
+	took, err := hsm.TimeSignature(Context(t), ks)
+	hasSessionKeys := ks.Driver() == hsm.DriverPKCS11 && f.Offers == nil
+	if (hasSessionKeys && err != nil) || (err == nil && took <= 0) {
+		t.Errorf("TimeSignature: %v, %v", took, err)
+	}
+	if objects, err := ks.Inventory(Context(t)); err != nil || len(objects) != 1 {
+		t.Errorf("TimeSignature left %d key pairs, want 1 (%v)", len(objects), err)
+	}
+}

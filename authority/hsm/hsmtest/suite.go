@@ -36,6 +36,7 @@ func Run(t *testing.T, newFactory func(t *testing.T) Factory) {
 		{"DeadlineInQueue", testDeadlineInQueue},
 		{"QueueBound", testQueueBound},
 		{"Probe", testProbe},
+		{"TimeSignature", testTimeSignature},
 		{"Note", testNote},
 		{"IdentityKey", testIdentityKey},
 		{"Custody", testCustody},

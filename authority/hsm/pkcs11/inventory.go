@@ -16,6 +16,8 @@ import (
 // SPKI. A single public key, or an object whose CKA_ID does not have 16 bytes, is only
 // logged. It may omit a key pair that is created meanwhile.
 func (s *Store) Inventory(ctx context.Context) ([]hsm.Object, error) {
+	s.listing.RLock()
+	defer s.listing.RUnlock()
 	var expected []hsm.ObjectID
 	for id := range s.known.Range {
 		expected = append(expected, id.(hsm.ObjectID))

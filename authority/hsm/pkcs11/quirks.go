@@ -84,10 +84,20 @@ type sessionPair struct {
 // withSessionPair makes a key pair of the fastest type that the token supports.
 func (w *worker) withSessionPair(use func(sessionPair) error) error {
 	defer w.dropSession() // which also removes the key pair
-	pair := sessionPair{alg: lifecycle.ES256}
+	alg := lifecycle.ES256
 	if offered := w.store.algorithms(); len(offered) > 0 {
-		pair.alg = lifecycle.Algorithm(offered[0])
+		alg = lifecycle.Algorithm(offered[0])
 	}
+	pair, err := w.generateSessionPair(alg)
+	if err != nil {
+		return err
+	}
+	return use(pair)
+}
+
+// generateSessionPair generates a key pair that exists until the worker's session is closed.
+func (w *worker) generateSessionPair(alg lifecycle.Algorithm) (sessionPair, error) {
+	pair := sessionPair{alg: alg}
 	spec := hsm.Spec{Alg: pair.alg, Label: "chancery probe"}
 	if spec.Alg.IsRSA() {
 		spec.Bits = lifecycle.MinRSABits
@@ -101,7 +111,7 @@ func (w *worker) withSessionPair(use func(sessionPair) error) error {
 		}
 	}
 	if err != nil {
-		return fail("generate session key", err)
+		return sessionPair{}, fail("generate session key", err)
 	}
-	return use(pair)
+	return pair, nil
 }

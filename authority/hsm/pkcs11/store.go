@@ -27,6 +27,10 @@ func init() {
 
 // Store is an open token.
 type Store struct {
+	// listing is held shared by Inventory and alone by TimeSignature, whose session key would
+	// otherwise be listed as an orphan.
+	listing sync.RWMutex
+
 	cfg    hsm.Config
 	log    *slog.Logger
 	module *module

@@ -49,6 +49,7 @@ const (
 	kindLocate
 	kindIdentityKeys // this and the following: see identitykey.go
 	kindCreateIdentityKey
+	kindTimeSignature
 )
 
 // Sent by the key store's process.

@@ -77,6 +77,8 @@ type result struct {
 	Dealt        hsm.Dealt      `json:",omitzero"`
 
 	IdentityKeys [][]byte `json:",omitempty"`
+
+	Took time.Duration `json:",omitempty"`
 }
 
 type object struct {

@@ -224,6 +224,12 @@ func (s *Store) Probe(ctx context.Context) (hsm.Report, error) {
 	return *out.Report, nil
 }
 
+// TimeSignature implements hsm.SignatureTimer.
+func (s *Store) TimeSignature(ctx context.Context) (time.Duration, error) {
+	out, err := s.ask(ctx, kindTimeSignature, request{})
+	return out.Took, err
+}
+
 // closeWait is longer than a driver waits for running calls.
 const closeWait = 10 * time.Second
 

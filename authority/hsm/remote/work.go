@@ -157,6 +157,8 @@ func (s *server) call(j *job, r *request, out *result) (err error) {
 			f := describe(err)
 			out.Failure = &f
 		}
+	case kindTimeSignature:
+		out.Took, err = hsm.TimeSignature(j.ctx, s.store)
 	case kindNote, kindSetNote:
 		k, ok := s.store.(hsm.NoteKeeper)
 		if !ok {

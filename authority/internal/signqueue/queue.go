@@ -5,6 +5,8 @@
 // waits for one of a few slots in the key store. The node's own work goes first, and principals take
 // turns. The queue learns the number of slots and the device's rate from the calls that it sees.
 //
+// The same calls show whether the device itself is slow, as opposed to overloaded; see Speed.
+//
 // The queue authorizes nothing. However long a request waits, the release check follows.
 //
 // Concurrency: a Queue and its Tickets may be used from any goroutine. One mutex guards them, and
@@ -17,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -37,11 +40,18 @@ type Request struct {
 	Kind       Kind
 	Signatures int
 	Timeout    time.Duration // from now until the signatures must have been released
+	MaxAge     time.Duration // the age limit of all requests; 0 = do not measure this one
 }
 
 // Queue is the queue in front of one key store.
 type Queue struct {
-	capacity int // of calls that wait or run; 0 = only timeouts limit them
+	// These are optional, and must be set before the first request. They are called with the mutex held.
+	Observe    func(time.Duration)        // receives the time of each signature
+	Generating func(since time.Time) bool // whether key generation may have delayed a call
+
+	anyLate  atomic.Bool   // speed.late is not empty
+	suspect  chan struct{} // capacity 1; starts a probe
+	capacity int           // of calls that wait or run; 0 = only timeouts limit them
 
 	mu      sync.Mutex
 	device  device
@@ -52,6 +62,7 @@ type Queue struct {
 	waiting int       // calls
 	stats   Stats
 	backlog streak
+	speed   speedometer
 }
 
 // flow contains the requests of one principal.
@@ -71,7 +82,7 @@ type waiter struct {
 // New returns a queue for a key store. It uses the driver, concurrency and queue size of c, as the
 // operator set them.
 func New(c hsm.Config) *Queue {
-	q := &Queue{flows: map[string]*flow{}}
+	q := &Queue{flows: map[string]*flow{}, suspect: make(chan struct{}, 1)}
 	limits := c.WithDefaults()
 	most := max(limits.Concurrency, limits.MaxConcurrency, maxSlots)
 	if c.QueueMax != 0 {
@@ -89,6 +100,7 @@ type Ticket struct {
 	principal string
 	kind      Kind
 	finishBy  time.Time // leaves time to record and send the signatures
+	maxAge    time.Duration
 	pending   int
 	began     bool // one of its calls has had a slot
 }
@@ -97,7 +109,7 @@ type Ticket struct {
 // any request, so that an outdated estimate gets corrected.
 func (q *Queue) Admit(r Request) (*Ticket, error) {
 	now := time.Now()
-	t := &Ticket{queue: q, principal: r.Principal, kind: r.Kind, finishBy: now.Add(r.Timeout - r.Timeout/10), pending: r.Signatures}
+	t := &Ticket{queue: q, principal: r.Principal, kind: r.Kind, maxAge: r.MaxAge, finishBy: now.Add(r.Timeout - r.Timeout/10), pending: r.Signatures}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	t.flow = &q.urgent
@@ -178,6 +190,7 @@ func (t *Ticket) Do(ctx context.Context, signatures int, call func() error) (err
 		t.addPending(-signatures)
 		if s.running > 0 {
 			q.stats.Busy += q.device.leave(now, s, t.kind, signatures, err == nil)
+			t.measure(now, s, signatures, err)
 			q.dispatch(now)
 		}
 	}()

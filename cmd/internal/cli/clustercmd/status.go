@@ -269,6 +269,8 @@ func keystoreText(k *wire.Keystore) string {
 		return "-"
 	case !k.OK:
 		return k.Driver + ": " + output.OrDash(brief(string(k.Why)))
+	case k.Failing:
+		return k.Driver + ": too slow (" + millis(k.SignMS) + ")"
 	case k.Missing+k.Orphans > 0:
 		return fmt.Sprintf("%s: %d missing, %d orphans", k.Driver, k.Missing, k.Orphans)
 	}

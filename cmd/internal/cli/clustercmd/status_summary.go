@@ -220,8 +220,11 @@ func keystoreCell(n *wire.NodeStatus) string {
 	if n.State == unreachableState {
 		return "unknown" // the node reported its key store before it became unreachable
 	}
-	if k := &n.Keystore; k.Driver == "" || !k.OK || k.Missing+k.Orphans > 0 {
+	if k := &n.Keystore; k.Driver == "" || !k.OK || k.Failing || k.Missing+k.Orphans > 0 {
 		return keystoreText(k)
+	}
+	if n.Keystore.Slow {
+		return "slow (" + millis(n.Keystore.SignMS) + ")"
 	}
 	return "ok"
 }

@@ -1,0 +1,50 @@
+package signing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/internal/signqueue"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// ErrTooSlow is part of the refusal of a request that this node leaves to a faster one. Nothing was
+// signed or announced.
+var ErrTooSlow = errors.New("the key store is too slow")
+
+// Speed describes how long the key store takes for a signature.
+type Speed = signqueue.Speed
+
+// Speed returns how fast the key store is at present.
+func (s *Signer) Speed() Speed { return s.queue.Speed() }
+
+// ProbeKeyStore measures the key store whenever signatures are late, until ctx ends. It uses no
+// stored key. Without it, the key store never counts as failing.
+func (s *Signer) ProbeKeyStore(ctx context.Context) {
+	timeSignature := func(ctx context.Context) (time.Duration, error) { return hsm.TimeSignature(ctx, s.Store) }
+	s.queue.Probe(ctx, timeSignature, func() time.Duration { return s.maxAge(s.Ledger.View()) })
+}
+
+// checkSpeed refuses a request that the key store would sign too late, if a better node can sign it.
+// Trying would cost the caller the whole age limit, and a late certificate must be revoked.
+func (s *Signer) checkSpeed(j *job) error {
+	if s.BetterNode == nil || !s.queue.Failing() {
+		return nil
+	}
+	key, version := j.right.Key.ID, j.right.Version
+	better := s.BetterNode(func(n *lifecycle.Node) bool {
+		i := j.view.Instance(key, version.Number, n.ID)
+		return i != nil && i.MaySign(version) && n.SealedFor(key) == nil
+	})
+	if better == nil {
+		return nil
+	}
+	refusal := authority.Refuse(state.KeystoreUnavailable, "try another node, such as "+better.Name,
+		"the key store of %s is too slow to sign within %v: nothing was signed", j.right.Node.Name, j.limit)
+	return fmt.Errorf("%w: %w: %w", ErrTooSlow, signqueue.ErrNotSent, refusal)
+}

@@ -1,0 +1,29 @@
+package daemon
+
+import (
+	"time"
+
+	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/fsm/command"
+)
+
+// keyStoreSpeed returns what this node has measured of its key store.
+func (d *Daemon) keyStoreSpeed() health.KeyStoreSpeed {
+	signer := d.releasing.Load()
+	if signer == nil {
+		return health.KeyStoreSpeed{}
+	}
+	return health.KeyStoreSpeed(signer.Speed())
+}
+
+func (d *Daemon) reportKeyStoreSpeed(r *cluster.KeyStoreReport) {
+	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format9 { // older nodes reject the fields
+		speed := d.keyStoreSpeed()
+		r.SignUS, r.Slow, r.Failing = speed.Signature.Microseconds(), speed.Slow, speed.Failing
+	}
+}
+
+func reportedKeyStoreSpeed(r cluster.KeyStoreReport) health.KeyStoreSpeed {
+	return health.KeyStoreSpeed{Signature: time.Duration(r.SignUS) * time.Microsecond, Slow: r.Slow, Failing: r.Failing}
+}
