@@ -65,6 +65,7 @@ func (n *Node) watchLeadership(ctx context.Context) {
 	defer n.raft.DeregisterObserver(o)
 	for {
 		n.observe()
+		n.links.noticePause(n.Elapsed(), n.RaftTimeout)
 		select {
 		case <-ctx.Done():
 			n.lead.set(ledger.Leadership{})

@@ -284,6 +284,12 @@ type Status struct {
 	Reports []Report
 	Servers map[string]bool           // server id -> has a vote
 	Silent  map[lifecycle.NodeID]bool // of a Survey: nodes that did not answer
+
+	// Relayed has the nodes whose reports a Survey got only through another node.
+	Relayed map[lifecycle.NodeID]bool
+	// LeaderLost has the nodes that the leader has not heard for some seconds, if this node is in
+	// contact with it. Only Survey sets it.
+	LeaderLost map[lifecycle.NodeID]bool
 }
 
 // Status returns what this node knows, without asking others.

@@ -30,6 +30,10 @@ type ConfirmReq struct {
 
 	SignMark    *MarkSignatureReq  `json:"sign_mark,omitempty"`     // from Format 5 on
 	SignAsVoter *VoterSignatureReq `json:"sign_as_voter,omitempty"` // likewise
+
+	// From Format 9 on, and only with Term 0.
+	Network bool               `json:"network,omitempty"` // requests Report.Network
+	Relay   []lifecycle.NodeID `json:"relay,omitempty"`   // requests the reports of these nodes
 }
 
 // ConfirmResp answers it. Node, Server and Nonce must match the question. A rebuilt node
@@ -46,6 +50,8 @@ type ConfirmResp struct {
 
 	Mark  MarkSignature  `json:"mark,omitzero"`  // only in response to SignMark
 	Voter VoterSignature `json:"voter,omitzero"` // only in response to SignAsVoter
+
+	Relayed []Report `json:"relayed,omitempty"` // only in response to Relay
 }
 
 // ReadIndexReq asks the leader which index a reader must have applied to see every write
@@ -126,6 +132,8 @@ type Report struct {
 
 	// From Format 9 on.
 	Disk DiskReport `json:"disk,omitzero"`
+
+	Network *NetworkReport `json:"network,omitempty"` // only in response to ConfirmReq.Network
 }
 
 // LeaseReport describes a node's right to release signatures, as the node itself measures it.

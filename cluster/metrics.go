@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // reachableFor is how long a node counts as reachable after its last report.
@@ -20,6 +22,9 @@ var (
 
 	diskSlowDesc    = prometheus.NewDesc("chancery_disk_slow", "1 if syncs of this node's Raft log or audit journal typically take 250 ms or more.", nil, nil)
 	diskFailingDesc = prometheus.NewDesc("chancery_disk_too_slow", "1 if syncs of this node's Raft log or audit journal typically take a second or more, which makes requests fail.", nil, nil)
+
+	peerUpDesc   = clusterDesc("peer_reachable", "1 if the peer responds to this node, and 0 after two consecutive requests have failed.", "peer", "peer_region")
+	peerTripDesc = clusterDesc("peer_round_trip_seconds", "Round-trip time from this node to the peer. The metric is absent while the peer does not respond.", "peer", "peer_region")
 
 	usableDesc   = clusterDesc("lease_usable", "1 if this node has a valid lease. A lease is a time-limited permission to sign, granted by the leader.")
 	expiresDesc  = clusterDesc("lease_expires_seconds", "Time until this node's lease (its permission to sign, which the leader renews) expires. The value is 0 if the node has no lease.")
@@ -57,7 +62,7 @@ type collector struct{ node *Node }
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{leaderDesc, termDesc, indexDesc, stalenessDesc, reachableDesc, datedDesc, waitingDesc,
+	for _, d := range []*prometheus.Desc{leaderDesc, termDesc, indexDesc, stalenessDesc, reachableDesc, datedDesc, waitingDesc, peerUpDesc, peerTripDesc,
 		usableDesc, expiresDesc, openDesc, settlingDesc, grantedDesc, refusedDesc, rejectedDesc, diskSlowDesc, diskFailingDesc} {
 		out <- d
 	}
@@ -91,6 +96,21 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	gauge(diskSlowDesc, truth(disk.Slow))
 	gauge(diskFailingDesc, truth(disk.Failing))
 	c.node.disks.seconds.Collect(out)
+	c.links(out)
+}
+
+func (c collector) links(out chan<- prometheus.Metric) {
+	v := c.node.View()
+	for _, k := range c.node.networkReport().Links {
+		peer := v.Node(k.Peer)
+		if peer == nil || peer.Status == lifecycle.Removed {
+			continue
+		}
+		if k.State == LinkUp {
+			out <- prometheus.MustNewConstMetric(peerTripDesc, prometheus.GaugeValue, k.RoundTrip.Seconds(), peer.Name, peer.Region)
+		}
+		out <- prometheus.MustNewConstMetric(peerUpDesc, prometheus.GaugeValue, truth(!k.Confirmed), peer.Name, peer.Region)
+	}
 }
 
 func (c collector) leases(out chan<- prometheus.Metric, gauge func(*prometheus.Desc, float64)) {

@@ -117,6 +117,7 @@ type Node struct {
 	transferAt  atomic.Int64 // Elapsed time before which no requested transfer is granted
 	raftStarted atomic.Bool  // raft is set; the transport starts earlier
 	trips       trips
+	links       *links
 	freshest    atomic.Pointer[readPoint]
 	synced      chan struct{} // closed when freshest is first set
 	syncedOnce  sync.Once
@@ -223,7 +224,7 @@ func nodeOf(id raft.ServerID) lifecycle.NodeID {
 // made the directory.
 func Start(c Config) (*Node, error) {
 	c.defaults()
-	n := &Node{Config: c, lead: newLeadership(), peers: newRegistry(c.Seeds), eligibility: eligibility{initial: c.Seeds},
+	n := &Node{Config: c, lead: newLeadership(), links: newLinks(), peers: newRegistry(c.Seeds), eligibility: eligibility{initial: c.Seeds},
 		proposals: make(chan struct{}, maxProposals), fences: newFences(), guardWriter: newGuardWriter(), snapshotRejected: make(chan struct{}, 1), synced: make(chan struct{}),
 		holder: lease.NewHolder(c.ID, c.Clock, lease.DefaultTiming()), rates: lease.NewRateCheck(c.Clock), voter: lease.NewVoter(c.Clock)}
 	n.watchdog = NewWatchdog(StoreLimit, time.Now, func(reason string) { c.Fatal(fmt.Errorf("%s: %w", reason, errDisk)) })

@@ -234,7 +234,7 @@ func (n *Node) confirmWith(ctx context.Context, server raft.ServerID, term uint6
 }
 
 // HandleConfirm answers a leader with the newest term that this node knows.
-func (n *Node) HandleConfirm(_ context.Context, from lifecycle.NodeID, req ConfirmReq) (ConfirmResp, error) {
+func (n *Node) HandleConfirm(ctx context.Context, from lifecycle.NodeID, req ConfirmReq) (ConfirmResp, error) {
 	if n.closed.Load() {
 		return ConfirmResp{}, ledger.ErrStopped
 	}
@@ -252,6 +252,11 @@ func (n *Node) HandleConfirm(_ context.Context, from lifecycle.NodeID, req Confi
 		resp.Mark = n.signMark(*req.SignMark)
 	}
 	if req.Term == 0 {
+		n.links.called(from, n.Elapsed())
+		if req.Network {
+			resp.Report.Network = n.networkReport()
+		}
+		resp.Relayed = n.relayReports(ctx, req.Relay)
 		return resp, nil
 	}
 	term, quiet := n.confirmTerm()

@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -18,6 +20,8 @@ const (
 	// down, if it does not answer. A stopped process is detected at once, because it
 	// refuses the connection.
 	slowFor = 2 * time.Second
+	// lostAfter is how long a leader must not have heard a node for Status.LeaderLost.
+	lostAfter = 5 * time.Second
 )
 
 // surveyor caches the last survey. It is safe for concurrent use.
@@ -30,8 +34,10 @@ type surveyor struct {
 
 // answer is a node's report about itself, or the reason why it sent none.
 type answer struct {
-	report Report
-	err    error
+	report  Report
+	at      time.Duration // when the report arrived
+	err     error
+	relayed bool // err is set, but another node has fetched the report
 }
 
 // Survey asks every member for its status and returns Status. Other reports only travel
@@ -40,36 +46,65 @@ type answer struct {
 func (n *Node) Survey(ctx context.Context) Status {
 	answers := n.survey.ask(ctx, n)
 	s, now := n.Status(), n.Elapsed()
-	s.Silent = map[lifecycle.NodeID]bool{}
+	s.Silent, s.Relayed, s.LeaderLost = map[lifecycle.NodeID]bool{}, map[lifecycle.NodeID]bool{}, lostByLeader(s)
 	known := map[lifecycle.NodeID]int{}
 	for i := range s.Reports {
 		r := &s.Reports[i]
 		known[r.Node] = i
-		if r.Node != n.ID { // a forwarded report may be older than this node's own information
-			r.AgeMS = (now - n.peers.noted(r.Node, now-time.Duration(r.AgeMS)*time.Millisecond)).Milliseconds()
+		if r.Node == n.ID {
+			r.Network = n.networkReport()
+			continue
 		}
+		r.Network = nil // it has not been validated
+		// A forwarded report may be older than this node's own information.
+		r.AgeMS = (now - n.peers.noted(r.Node, now-time.Duration(r.AgeMS)*time.Millisecond)).Milliseconds()
 	}
 	for id, a := range answers {
 		i, heard := known[id]
-		switch {
-		case a.err == nil && heard:
-			a.report.OffsetMS = s.Reports[i].OffsetMS // as the leader has measured it
-			s.Reports[i] = a.report
-		case a.err == nil:
-			a.report.OffsetMS = a.report.WallMS - n.Wall().UnixMilli()
-			s.Reports = append(s.Reports, a.report)
-		case heard && errors.Is(a.err, context.DeadlineExceeded) && s.Reports[i].AgeMS < slowFor.Milliseconds():
-			continue
-		default:
+		slow := heard && errors.Is(a.err, context.DeadlineExceeded) && s.Reports[i].AgeMS < slowFor.Milliseconds()
+		if a.err != nil && !slow {
 			s.Silent[id] = true
+		}
+		if a.err != nil && !a.relayed {
 			if at, ok := n.peers.lastSeen(id); ok && !heard { // reports are deleted when a term ends
 				s.Reports = append(s.Reports, Report{Node: id, AgeMS: (now - at).Milliseconds(), StalenessMS: -1})
 			}
 			continue
 		}
-		n.peers.noted(id, now)
+		if a.report.Network != nil {
+			network := *a.report.Network // other callers share the answer
+			network.Age = now - a.at
+			a.report.Network = &network
+		}
+		if heard {
+			a.report.OffsetMS = s.Reports[i].OffsetMS // as the leader has measured it
+			s.Reports[i] = a.report
+		} else {
+			a.report.OffsetMS = a.report.WallMS - n.Wall().Add(a.at-now).UnixMilli()
+			s.Reports = append(s.Reports, a.report)
+		}
+		if a.relayed {
+			s.Relayed[id] = true
+		} else {
+			n.peers.noted(id, now)
+		}
 	}
 	return s
+}
+
+// lostByLeader returns Status.LeaderLost, given the reports that the leader has forwarded.
+func lostByLeader(s Status) map[lifecycle.NodeID]bool {
+	lost := map[lifecycle.NodeID]bool{}
+	i := slices.IndexFunc(s.Reports, func(r Report) bool { return r.Node == s.Leader })
+	if i < 0 || s.Reports[i].AgeMS > slowFor.Milliseconds() {
+		return lost
+	}
+	for _, r := range s.Reports {
+		if r.AgeMS-s.Reports[i].AgeMS > lostAfter.Milliseconds() {
+			lost[r.Node] = true
+		}
+	}
+	return lost
 }
 
 func (s *surveyor) ask(ctx context.Context, n *Node) map[lifecycle.NodeID]answer {
@@ -80,43 +115,100 @@ func (s *surveyor) ask(ctx context.Context, n *Node) map[lifecycle.NodeID]answer
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.pace().round) // others share the answers
 	defer cancel()
-	var (
-		asked   sync.WaitGroup
-		mu      sync.Mutex // protects answers
-		answers = map[lifecycle.NodeID]answer{}
-	)
-	for _, m := range n.View().Nodes() {
-		if m.ID == n.ID || m.Status == lifecycle.Removed {
-			continue
-		}
-		asked.Go(func() {
-			report, err := n.askReport(ctx, m.ID)
-			mu.Lock()
-			defer mu.Unlock()
-			answers[m.ID] = answer{report, err}
-		})
+	s.answers = n.askMembers(ctx)
+	s.done, s.at = true, n.Elapsed()
+	return s.answers
+}
+
+// askMembers returns an answer for every other member.
+func (n *Node) askMembers(ctx context.Context) map[lifecycle.NodeID]answer {
+	type result struct {
+		id lifecycle.NodeID
+		answer
 	}
-	asked.Wait()
-	s.done, s.at, s.answers = true, n.Elapsed(), answers
+	members, network := n.otherMembers(), n.sharesLinks()
+	results := make(chan result, len(members))
+	for _, m := range members {
+		go func() {
+			report, err := n.probe(ctx, m.ID, network)
+			results <- result{m.ID, answer{report: report, at: n.Elapsed(), err: err}}
+		}()
+	}
+	answers := map[lifecycle.NodeID]answer{}
+	collect := func(until <-chan time.Time) {
+		for len(answers) < len(members) {
+			select {
+			case r := <-results:
+				answers[r.id] = r.answer
+			case <-until:
+				return
+			}
+		}
+	}
+	var relayed map[lifecycle.NodeID]answer
+	if network {
+		collect(time.After(n.relayAfter()))
+		relays, missing := n.chooseRelays(members, answers)
+		relayed = n.askRelays(ctx, relays, missing)
+	}
+	collect(nil)
+	for id, a := range relayed {
+		if err := answers[id].err; err != nil {
+			a.err, a.relayed = err, true
+			answers[id] = a
+		}
+	}
 	return answers
 }
 
-// askReport asks one node for its report, with a ConfirmReq that has no term.
+func (n *Node) otherMembers() (members []*lifecycle.Node) {
+	for _, m := range n.View().Nodes() {
+		if m.ID != n.ID && m.Status != lifecycle.Removed {
+			members = append(members, m)
+		}
+	}
+	return members
+}
+
+// sharesLinks reports whether all nodes accept ConfirmReq.Network and ConfirmReq.Relay.
+func (n *Node) sharesLinks() bool {
+	c := n.View().Cluster()
+	return c != nil && c.Format >= command.Format9
+}
+
+// askReport asks one node for its report, without its links.
 func (n *Node) askReport(ctx context.Context, id lifecycle.NodeID) (Report, error) {
+	return n.probe(ctx, id, false)
+}
+
+// probe asks one node for its report, and records the result as the state of the link. ctx must
+// allow a whole round.
+func (n *Node) probe(ctx context.Context, id lifecycle.NodeID, network bool) (Report, error) {
+	began := n.Elapsed()
+	resp, err := n.askPeer(ctx, id, ConfirmReq{Network: network})
+	n.measured(ctx, id, began, resp.Report, err)
+	return resp.Report, err
+}
+
+// askPeer sends a ConfirmReq that has no term.
+func (n *Node) askPeer(ctx context.Context, id lifecycle.NodeID, req ConfirmReq) (ConfirmResp, error) {
 	if !n.peers.ask(id) {
-		return Report{}, context.DeadlineExceeded // it has too many unanswered questions
+		return ConfirmResp{}, context.DeadlineExceeded // it has too many unanswered questions
 	}
 	defer n.peers.asked(id)
-	req := ConfirmReq{Nonce: rand.Text(), Leader: n.ID}
+	req.Nonce, req.Leader = rand.Text(), n.ID
 	resp, err := n.Peers.Confirm(ctx, id, req)
 	if err != nil && ctx.Err() == nil { // the connection may belong to an earlier process
 		resp, err = n.Peers.Confirm(ctx, id, req)
 	}
-	if ctx.Err() != nil {
-		return Report{}, context.DeadlineExceeded
+	switch {
+	case ctx.Err() != nil:
+		return ConfirmResp{}, context.DeadlineExceeded
+	case err != nil:
+		return ConfirmResp{}, err
+	case resp.Nonce != req.Nonce || resp.Report.Node != id:
+		return ConfirmResp{}, errSender
 	}
-	if err == nil && (resp.Nonce != req.Nonce || resp.Report.Node != id) {
-		err = errSender
-	}
-	return resp.Report, err
+	resp.Report.Network = n.validNetwork(id, resp.Report.Network)
+	return resp, nil
 }

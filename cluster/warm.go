@@ -16,7 +16,7 @@ import (
 // of one. So every node keeps connections to all voters open, and measures the round trip.
 const (
 	warmEvery   = 15 * time.Second // less than the idle timeouts of firewalls and of the peer server
-	warmSoon    = 2 * time.Second  // while a voter has not been measured
+	warmSoon    = 2 * time.Second  // while a voter has not been measured, or a link is suspect
 	warmStreams = 2                // Raft uses so many to a follower at the same time
 )
 
@@ -52,44 +52,97 @@ func (n *Node) RoundTrips() map[lifecycle.NodeID]time.Duration {
 	return out
 }
 
-// keepWarm keeps the connections to all voters open.
+// keepWarm keeps the connections to all voters open. In between, it probes only links that are suspect.
 func (n *Node) keepWarm(ctx context.Context) {
-	wait := n.RefreshEvery // the first members are known soon
+	var warming sync.WaitGroup
+	defer warming.Wait()
+	due := time.After(n.RefreshEvery) // the first members are known soon
+	var recheck <-chan time.Time      // nil while nothing is suspect
 	for {
+		changed := n.LeadershipChanged()
+		if recheck == nil && len(n.suspects()) > 0 {
+			recheck = time.After(warmSoon)
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(wait):
-		}
-		wait = warmEvery
-		var all sync.WaitGroup
-		for _, id := range n.voterServers() {
-			if id == n.serverID {
-				continue
+		case <-changed:
+		case <-n.links.suspect:
+		case <-recheck:
+			recheck = nil
+			n.probeSuspects(ctx)
+		case <-due:
+			due = time.After(warmEvery)
+			n.warmVoters(ctx, &warming)
+			if len(n.RoundTrips()) < len(n.voters())-1 {
+				due = time.After(warmSoon) // a new member, perhaps
 			}
-			all.Go(func() { n.warm(ctx, id) })
-		}
-		all.Wait()
-		if len(n.RoundTrips()) < len(n.voters())-1 {
-			wait = warmSoon // a new member, perhaps
 		}
 	}
 }
 
-// warm uses the connections to a voter. The second question over an open connection takes one
-// round trip.
-func (n *Node) warm(ctx context.Context, server raft.ServerID) {
-	id := nodeOf(server)
+// suspects returns the peers whose links need a probe soon. Without a leader, that includes all voters.
+func (n *Node) suspects() []lifecycle.NodeID {
+	ids := n.links.suspects(n.Elapsed(), n.Member)
+	if n.Leadership().Leader == "" {
+		ids = append(ids, n.voters()...)
+	}
+	slices.Sort(ids)
+	return slices.DeleteFunc(slices.Compact(ids), func(id lifecycle.NodeID) bool { return id == n.ID })
+}
+
+func (n *Node) probeSuspects(ctx context.Context) {
+	var all sync.WaitGroup
+	for _, id := range n.suspects() {
+		all.Go(func() { n.checkLink(ctx, id) })
+	}
+	all.Wait()
+}
+
+// checkLink returns the duration of a request to a peer, or false if it failed. It retries a first
+// failure at once, because only two failures show that a link is down.
+func (n *Node) checkLink(ctx context.Context, id lifecycle.NodeID) (trip time.Duration, ok bool) {
 	for range 2 {
+		failures := n.links.failures(id)
 		within, cancel := context.WithTimeout(ctx, n.pace().round)
 		began := n.Elapsed()
-		_, err := n.askReport(within, id)
+		_, err := n.probe(within, id, failures > 0 && n.sharesLinks()) // to tell a flap from a restart
 		cancel()
-		if err != nil {
-			return // it is down, and Raft notices that by itself
+		if err == nil {
+			return n.Elapsed() - began, true
 		}
-		n.trips.note(id, n.Elapsed()-began)
+		if failures > 0 {
+			break
+		}
 	}
+	return 0, false
+}
+
+// warmVoters measures the round trip to each voter. The second request over an open connection
+// takes one round trip. Raft's connections have a long timeout, so they are used in the background.
+func (n *Node) warmVoters(ctx context.Context, background *sync.WaitGroup) {
+	var all sync.WaitGroup
+	for _, server := range n.voterServers() {
+		if server == n.serverID {
+			continue
+		}
+		all.Go(func() {
+			for range 2 {
+				trip, ok := n.checkLink(ctx, nodeOf(server))
+				if !ok {
+					return
+				}
+				n.trips.note(nodeOf(server), trip)
+			}
+			background.Go(func() { n.warmRaft(server) })
+		})
+	}
+	all.Wait()
+}
+
+// warmRaft uses Raft's connections to a voter.
+func (n *Node) warmRaft(server raft.ServerID) {
+	id := nodeOf(server)
 	if !n.hasVote() {
 		return
 	}
