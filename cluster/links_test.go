@@ -1,0 +1,162 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// linkTo returns the link that a member reports, without sending a request.
+func (m *member) linkTo(peer *member) LinkReport {
+	for _, k := range m.node.Load().networkReport().Links {
+		if k.Peer == peer.id {
+			return k
+		}
+	}
+	return LinkReport{}
+}
+
+func reportOf(s Status, m *member) Report {
+	if i := slices.IndexFunc(s.Reports, func(r Report) bool { return r.Node == m.id }); i >= 0 {
+		return s.Reports[i]
+	}
+	return Report{}
+}
+
+func TestLinksFollowTheNetwork(t *testing.T) { simulate(t, testLinksFollowTheNetwork) }
+
+func testLinksFollowTheNetwork(t *testing.T) {
+	l := newCluster(t, 3)
+	followers := l.others(l.leader())
+	a, b := followers[0], followers[1]
+	time.Sleep(5 * time.Second)
+	for flaps := 1; flaps <= 2; flaps++ {
+		l.network.cut(peerPath, a, b)
+		time.Sleep(20 * time.Second)
+		if k := a.linkTo(b); k.State != LinkTimeout || !k.Confirmed {
+			t.Errorf("20 s after the cut: %+v", k)
+		}
+		if k := b.linkTo(a); k.State != LinkUp {
+			t.Errorf("the opposite direction: %+v", k)
+		}
+		l.network.heal()
+		time.Sleep(4 * time.Second)
+		if k := a.linkTo(b); k.State != LinkUp || k.Flaps != flaps {
+			t.Errorf("4 s after repair %d: %+v", flaps, k)
+		}
+	}
+	b.stop()
+	time.Sleep(20 * time.Second)
+	if k := a.linkTo(b); k.State != LinkRefused || k.Incoming {
+		t.Errorf("a stopped peer: %+v", k)
+	}
+	b.start()
+	time.Sleep(4 * time.Second)
+	if k := a.linkTo(b); k.State != LinkUp || k.Flaps != 2 {
+		t.Errorf("a restart is no flap: %+v", k)
+	}
+}
+
+func TestSurveyRelaysReports(t *testing.T) { simulate(t, testSurveyRelaysReports) }
+
+func testSurveyRelaysReports(t *testing.T) {
+	l := newCluster(t, 3)
+	leader := l.leader()
+	far, bridge := l.others(leader)[0], l.others(leader)[1]
+	l.network.split([]*member{leader}, []*member{far})
+	time.Sleep(8 * time.Second)
+
+	began := time.Now()
+	s := far.node.Load().Survey(t.Context())
+	if took := time.Since(began); took > roundTimeout {
+		t.Errorf("the survey took %s", took)
+	}
+	if r := reportOf(s, leader).Network; !s.Silent[leader.id] || !s.Relayed[leader.id] || r == nil || r.Leader != leader.id {
+		t.Errorf("silent %v, relayed %v, the leader's report %+v", s.Silent, s.Relayed, r)
+	}
+	s = bridge.node.Load().Survey(t.Context())
+	if len(s.Silent)+len(s.Relayed) > 0 || len(s.LeaderLost) != 1 || !s.LeaderLost[far.id] {
+		t.Errorf("the third node: silent %v, relayed %v, lost by the leader %v", s.Silent, s.Relayed, s.LeaderLost)
+	}
+	for _, r := range bridge.node.Load().Status().Reports {
+		if r.Network != nil {
+			t.Errorf("the read path carries the links of %s", r.Node.Short())
+		}
+	}
+	far.stop()
+	if s := leader.node.Load().Survey(t.Context()); !s.Silent[far.id] || s.Relayed[far.id] {
+		t.Errorf("a node that has just stopped: silent %v, relayed %v", s.Silent, s.Relayed)
+	}
+}
+
+func TestLinksStayLocalBeforeFormat9(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newLab(t)
+		l.format = command.Format8
+		l.grow(3)
+		leader := l.leader()
+		far, bridge := l.others(leader)[0], l.others(leader)[1]
+		l.network.split([]*member{leader}, []*member{far})
+		time.Sleep(8 * time.Second)
+		s := far.node.Load().Survey(t.Context())
+		if len(s.Relayed) > 0 || reportOf(s, bridge).Network != nil {
+			t.Errorf("relayed %v, and got the links %+v", s.Relayed, reportOf(s, bridge).Network)
+		}
+		if k := far.linkTo(leader); k.State != LinkTimeout {
+			t.Errorf("its own link: %+v", k)
+		}
+	})
+}
+
+func TestReportedLinksAreValidated(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		all := newCluster(t, 3).all()
+		from, peer := all[1].id, all[2].id
+		got := all[0].node.Load().validNetwork(from, &NetworkReport{Leader: "stranger", Serving: -1, Links: []LinkReport{
+			{Peer: "stranger", State: LinkUp},
+			{Peer: from, State: LinkUp},
+			{Peer: all[0].id, State: "\x1b[2J"},
+			{Peer: peer, State: LinkTimeout, For: 1 << 62, Checked: -1, Flaps: 1 << 30},
+			{Peer: peer, State: LinkUp},
+		}})
+		want := []LinkReport{{Peer: peer, State: LinkTimeout, For: maxLinkAge, Flaps: maxFlaps}}
+		if got.Leader != "" || got.Serving != 0 || !slices.Equal(got.Links, want) {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
+func TestStallsAndStartsAreNotLinkFailures(t *testing.T) {
+	const peer, s = lifecycle.NodeID("peer"), time.Second
+	l := newLinks()
+	l.failed(peer, 1*s, 2*s, context.DeadlineExceeded)
+	l.failed(peer, 1*s+1, 2*s+1, context.DeadlineExceeded)
+	if l.report(3 * s).Links[0].Confirmed {
+		t.Error("two concurrent requests confirm a failure")
+	}
+	l.called("other", 3*s)
+	l.noticePause(3*s, s)
+	l.noticePause(9*s, s)
+	l.failed(peer, 3*s, 9*s, context.DeadlineExceeded)
+	if r := l.report(10 * s); r.Links[0].Confirmed || r.Serving != s {
+		t.Errorf("after a pause of this process: %+v", r)
+	}
+	l.failed(peer, 10*s, 10*s, syscall.ECONNREFUSED)
+	l.called(peer, 11*s)
+	l.called(peer, 15*s)
+	if k := l.report(15 * s).Links[0]; !k.Confirmed || k.Incoming {
+		t.Errorf("a peer that may be starting: %+v", k)
+	}
+	l.called(peer, 22*s)
+	if !l.report(22 * s).Links[0].Incoming {
+		t.Error("a peer that keeps calling is not reported")
+	}
+	if l.report(22*s + callsKept).Links[0].Incoming {
+		t.Error("a peer that no longer calls is still reported")
+	}
+}
