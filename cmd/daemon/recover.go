@@ -34,6 +34,10 @@ type RecoverOptions struct {
 	EvidenceDir string // may also have data directories of other nodes
 
 	Plan bool // change nothing, but check that Key may authorize the recovery
+
+	// MayBeRunning is called with RecoveryPlan.MayBeRunning, if there are such nodes, before anything
+	// changes. An error cancels the recovery. It may be nil.
+	MayBeRunning func(cluster string, nodes []string) error
 }
 
 func (o *RecoverOptions) planOnly() bool { return o.Plan || o.Key == nil }
@@ -58,6 +62,9 @@ type RecoveryPlan struct {
 	Done     bool      `json:"done"`
 
 	SignedChanges bool `json:"signed_changes_required"` // in the recovered state
+
+	// MayBeRunning lists the nodes of Gone that neither accept nor refuse a connection.
+	MayBeRunning []string `json:"may_be_running,omitempty"`
 
 	Archives []*lifecycle.Archive `json:"-"` // the archive files that the state refers to
 }
@@ -267,12 +274,13 @@ func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) 
 	if err != nil {
 		return plan, err
 	}
-	if alive := runningMembers(ctx, s.View.Cluster().ID, gone); len(alive) > 0 {
+	alive, silent := probeMembers(ctx, s.View.Cluster().ID, gone, dialMember)
+	if len(alive) > 0 {
 		return plan, fmt.Errorf("recover: %s answers. Start this node: with a majority there is nothing to recover. If that node must not come back, switch its machine off first", strings.Join(alive, " and "))
 	}
 	now := time.Now()
 	begin := &command.BeginEpoch{Epoch: s.View.Cluster().Epoch + 1, Incarnation: disk.NewIncarnation(), Base: s.Last}
-	plan = RecoveryPlan{Cluster: s.View.Cluster().Name, Node: c.NodeName, Epoch: begin.Epoch, Entry: s.Last, EntryAt: s.LastAt.UTC()}
+	plan = RecoveryPlan{Cluster: s.View.Cluster().Name, Node: c.NodeName, Epoch: begin.Epoch, Entry: s.Last, EntryAt: s.LastAt.UTC(), MayBeRunning: silent}
 	for _, n := range gone {
 		begin.Gone = append(begin.Gone, n.ID)
 		plan.Gone = append(plan.Gone, n.Name)
@@ -288,6 +296,12 @@ func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) 
 		plan.Repeat, plan.SignedChanges = !r.Held && !o.NothingWithdrawn, s.View.Cluster().Settings.RequiresSignatures()
 		plan.countKeys(s.View, r.HoldsAll)
 		return plan, nil
+	}
+	if len(silent) > 0 && o.MayBeRunning != nil {
+		if err := o.MayBeRunning(plan.Cluster, silent); err != nil {
+			return plan, err
+		}
+		now = time.Now() // the user may have taken long
 	}
 	before := !o.OthersStopped.IsZero() && !o.OthersStopped.After(plan.Fenced)
 	begin.Held = !o.NothingWithdrawn && !before

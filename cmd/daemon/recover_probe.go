@@ -3,9 +3,11 @@ package daemon
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"net"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/identity"
@@ -19,27 +21,40 @@ const recoverDialTimeout = 3 * time.Second
 // runningMembers returns "NAME at ADDRESS" for each node whose address may lead to a member of the
 // cluster. Recovering or restoring while a member runs would split the cluster.
 func runningMembers(ctx context.Context, clusterID string, nodes []*lifecycle.Node) []string {
-	running := make([]string, len(nodes))
+	running, _ := probeMembers(ctx, clusterID, nodes, dialMember)
+	return running
+}
+
+// probeMembers returns the result of runningMembers, and the names of the nodes that neither accept
+// nor refuse a connection. Those may be running behind a partition.
+func probeMembers(ctx context.Context, clusterID string, nodes []*lifecycle.Node, dial func(ctx context.Context, addr string) error) (running, silent []string) {
+	running, silent = make([]string, len(nodes)), make([]string, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
-			if acceptsConnections(ctx, n.Addrs.Node) && !provesNonMember(ctx, clusterID, n.Addrs.Node) {
+			switch err := dial(ctx, n.Addrs.Node); {
+			case errors.Is(err, syscall.ECONNREFUSED):
+			case err != nil:
+				silent[i] = n.Name
+			case !provesNonMember(ctx, clusterID, n.Addrs.Node):
 				running[i] = n.Name + " at " + n.Addrs.Node
 			}
 		})
 	}
 	wg.Wait()
 	slices.Sort(running)
-	return slices.DeleteFunc(running, func(s string) bool { return s == "" })
+	slices.Sort(silent)
+	empty := func(s string) bool { return s == "" }
+	return slices.DeleteFunc(running, empty), slices.DeleteFunc(silent, empty)
 }
 
-func acceptsConnections(ctx context.Context, addr string) bool {
+func dialMember(ctx context.Context, addr string) error {
 	conn, err := (&net.Dialer{Timeout: recoverDialTimeout}).DialContext(ctx, "tcp", addr)
 	if err != nil {
-		return false
+		return err
 	}
 	_ = conn.Close() // nothing was sent
-	return true
+	return nil
 }
 
 // provesNonMember reports whether the server at addr is waiting for a cluster, or belongs to a

@@ -3,10 +3,13 @@
 package daemon
 
 import (
+	"context"
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
@@ -62,5 +65,18 @@ func TestFrozenServerBlocksRecovery(t *testing.T) {
 	nodes := []*lifecycle.Node{{Name: "n2", Addrs: lifecycle.Addrs{Node: frozen.Addr().String()}}}
 	if got := runningMembers(t.Context(), newClusterID(), nodes); len(got) != 1 {
 		t.Errorf("got %q, want n2", got)
+	}
+}
+
+func TestSilentMembersMayBeRunning(t *testing.T) {
+	t.Parallel()
+	results := map[string]error{"n2": syscall.ECONNREFUSED, "n3": os.ErrDeadlineExceeded, "n4": syscall.EHOSTUNREACH}
+	var nodes []*lifecycle.Node
+	for name := range results {
+		nodes = append(nodes, &lifecycle.Node{Name: name, Addrs: lifecycle.Addrs{Node: name}})
+	}
+	running, silent := probeMembers(t.Context(), newClusterID(), nodes, func(_ context.Context, addr string) error { return results[addr] })
+	if len(running) != 0 || !slices.Equal(silent, []string{"n3", "n4"}) {
+		t.Errorf("got running %q and silent %q, want only n3 and n4 silent", running, silent)
 	}
 }

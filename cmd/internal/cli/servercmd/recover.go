@@ -28,6 +28,10 @@ func NewCmdRecover() *cmdutil.Command {
 			This node becomes the cluster's only member. The other nodes must stay off. Use --plan
 			first to see which changes may be lost.
 
+			Nodes that time out may be running behind a network partition. Make sure that they are
+			stopped, or the cluster splits. In that case, the command warns, and on a terminal it
+			asks for confirmation.
+
 			With --others-stopped, you can specify when the last of the other nodes stopped. The
 			time must be accurate to the second. If this node was in contact with the leader until
 			that time, signing resumes immediately.`,
@@ -50,6 +54,7 @@ func NewCmdRecover() *cmdutil.Command {
 				"resume signing immediately; use only if this node has every revocation and suspension"),
 			cmdutil.Bool("without-guard",
 				"do not check whether the data directory was restored from an old copy"),
+			cmdutil.YesFlag(),
 		},
 		Mutates:  true,
 		Sentence: "Recovered cluster {name}",
@@ -94,6 +99,7 @@ func runRecover(s *cmdutil.Session) error {
 		return err
 	}
 	o.Evidence, o.EvidenceDir = evidence(s, conf.Backup.Dir), s.String("evidence")
+	o.MayBeRunning = func(cluster string, nodes []string) error { return confirmStopped(s, cluster, nodes) }
 	plan, err := daemon.Recover(s.Ctx, conf, o, errorLog(s))
 	if err != nil {
 		return err
@@ -102,6 +108,17 @@ func runRecover(s *cmdutil.Session) error {
 	v := recoveryView(plan, s.Format, hasAdminKey(s))
 	v.Summary = recoverySummary(s, plan, v)
 	return s.Print(v)
+}
+
+// confirmStopped warns about nodes that may be running. It never stops a script, because a machine
+// that is lost for good times out too.
+func confirmStopped(s *cmdutil.Session, cluster string, nodes []string) error {
+	s.WarnAlways([]string{"connections to " + strings.Join(nodes, ", ") + " time out or fail instead of being refused, so they may be running behind a network partition. " +
+		"If so, recovering splits the cluster, and both sides sign. Make sure that they are stopped first"})
+	if !s.Interactive() {
+		return nil
+	}
+	return s.Confirm("Recover only if you know that they are stopped", cluster)
 }
 
 // recoverySummary keeps every line of the view but the first, because each describes a possible
