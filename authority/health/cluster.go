@@ -171,9 +171,17 @@ func (q Quorum) deadlocked() bool { return q.probation > 0 && q.Voters-q.probati
 
 // quorum reports what the loss of some voters means.
 func (p *problems) quorum() {
-	q := p.Quorum()
+	q, t := p.Quorum(), p.topology()
 	silent, spare, need := q.silent, q.spare, q.Voters/2+1
+	if p.lacksLeader(t) {
+		p.leaderElsewhere(t)
+	}
 	switch {
+	case p.lacksLeader(t) && q.Reachable < need:
+		// The others have a quorum, and this node cannot count it.
+	case p.lacksLeader(t) && q.CanLose == 0 && len(silent) > 0:
+		p.noSpareVoter(t, q)
+	case p.lacksLeader(t):
 	case p.Leader == "" && q.Reachable >= need && p.Known.Nodes[p.Self].Storage.Lost != nil:
 		// This node ignores the leader, which may still accept changes. entries_lost reports the cause.
 	case p.Leader == "" && q.deadlocked():
@@ -185,14 +193,13 @@ func (p *problems) quorum() {
 		if p.Leader == "" {
 			code = codeNoLeader
 		}
-		p.add(critical, code, "", fmt.Sprintf("start %d more of %s; if they are lost for good, on this node: chancery recover --gone %s --plan; to stop a node from signing now, on it: chancery seal --local --reason TEXT",
-			need-q.Reachable, strings.Join(silent, ", "), strings.Join(silent, ",")),
+		p.add(critical, code, "", p.noQuorumHint(t, q),
 			"%d of %d voters answer and %d are needed: nothing can be changed, and %s", q.Reachable, q.Voters, need, p.stillSigning())
 	case p.Leader == "":
-		p.add(critical, codeNoLeader, "", "an election takes some seconds: chancery status --watch; to stop a node from signing now, on it: chancery seal --local --reason TEXT",
+		p.add(critical, codeNoLeader, "", "an election takes some seconds: chancery status --watch; "+sealHint,
 			"%s knows of no leader: nothing can be changed, and %s", p.SelfName, p.stillSigning())
 	case q.Voters > 1 && q.CanLose == 0 && len(silent) > 0:
-		p.add(warning, codeNoSpareVoter, "", "start "+strings.Join(silent, " or "), "%d of %d voters answer and %d are needed: losing one more stops all changes", q.Reachable, q.Voters, need)
+		p.noSpareVoter(t, q)
 	case q.Voters == 1 && len(spare) > 0 && p.View.Cluster().Recovery != nil:
 		p.add(warning, codeNoSpareVoter, "", "chancery node promote "+spare[0], "since the recovery one node has a vote: its loss would stop all changes")
 	case q.Voters == 2:

@@ -57,7 +57,18 @@ type NodeHealth struct {
 
 	Storage Storage
 	Disk    DiskSpeed
+
+	Silent     bool     // it has not responded to this node, even if it is still listed as the leader
+	Relayed    bool     // this report is current, but another node had to fetch it
+	LeaderLost bool     // the leader has not heard it for some seconds
+	Network    *Network // nil if the report is not current, or predates format 9
+	// SigningAge is the age of the report if the node had a usable lease, which means that it was
+	// neither starting nor stopping.
+	SigningAge *time.Duration
 }
+
+// missing reports whether the node has sent no current report, directly or through another node.
+func (h NodeHealth) missing() bool { return h.State == unreachable && !h.Relayed }
 
 // GuardState says whether a node has a rollback guard. It is empty if the node has turned its
 // guard off, or does not report it.
@@ -87,7 +98,7 @@ func (s ClusterStatus) Outages(v *state.View) Outages {
 	for _, n := range v.Nodes() {
 		switch h, heard := s.Nodes[n.ID]; {
 		case n.Status == lifecycle.Removed:
-		case !heard || h.State == unreachable:
+		case !heard || h.missing():
 			outages[n.ID] = Unreachable
 		case !h.Keystore.OK:
 			outages[n.ID] = KeyStoreFailed
@@ -101,7 +112,7 @@ func (s ClusterStatus) Outages(v *state.View) Outages {
 func (s ClusterStatus) EvidenceProblems(v *state.View, now lifecycle.Instant) []EvidenceProblem {
 	running := map[lifecycle.NodeID]Storage{}
 	for id, h := range s.Nodes {
-		if h.State != unreachable {
+		if !h.missing() {
 			running[id] = h.Storage
 		}
 	}
@@ -166,7 +177,10 @@ func sealedWhole(n *lifecycle.Node) bool {
 
 func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	show := "chancery node show " + n.Name
-	if !heard || h.State == unreachable {
+	if !heard || h.missing() {
+		if p.topology().running[n.ID] {
+			return // see link_down
+		}
 		since := ", and was not heard since " + p.SelfName + " started"
 		if !h.HeardAt.IsZero() {
 			since = " since " + h.HeardAt.UTC().Format("2006-01-02T15:04:05Z")
@@ -175,7 +189,7 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 		if p.Leader != "" { // otherwise nobody can remove it
 			hint += "; " + lostNodeHint(n.Name)
 		}
-		p.add(warning, codeNodeUnreachable, n.Name, hint, "%s does not answer%s", n.Name, since)
+		p.add(warning, codeNodeUnreachable, n.Name, p.partitionHint(n, hint), "%s does not answer%s", n.Name, since)
 		return
 	}
 	if h.DiskFull {
@@ -233,9 +247,10 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 func (p *problems) probationHint() string {
 	q := p.Quorum()
 	switch {
-	case p.Leader == "" && q.deadlocked():
+	case p.topology().hasLeader():
+	case q.deadlocked():
 		return "follow the hint of no_leader"
-	case p.Leader == "" && len(q.silent) > 0:
+	case len(q.silent) > 0:
 		return "it votes again once a leader has brought it up to date, so start " + strings.Join(q.silent, ", ")
 	}
 	return "it votes again once a leader has brought it up to date: chancery status --watch"
@@ -282,10 +297,11 @@ func (p *problems) diskFilling(n *lifecycle.Node, h NodeHealth) {
 }
 
 // lease reports a node that cannot sign, unless another problem explains it: without a leader
-// no node gets a lease, and a seal or a key store that fails is a problem of its own.
+// no node gets a lease, and a seal, a broken link or a key store that fails is a problem of its own.
 func (p *problems) lease(n *lifecycle.Node, h NodeHealth) {
-	switch {
-	case !n.Signs() || h.LeaseUsable || !h.Keystore.OK || p.Leader == "" || sealedWhole(n) || p.View.AwaitsConfirmation():
+	switch t := p.topology(); {
+	case t.separates(n.ID, t.leader) || (n.ID == p.Self && p.Leader == ""):
+	case !n.Signs() || h.LeaseUsable || !h.Keystore.OK || t.leader == "" || sealedWhole(n) || p.View.AwaitsConfirmation():
 	case p.diskDelaysLease(n):
 	case h.CatchingUp && h.AppliedIndex < p.View.Position().Index:
 		p.add(warning, codeNoLease, n.Name, "wait some seconds: chancery status --watch", "%s does not sign yet: it is catching up, and has %d of %d entries",

@@ -18,7 +18,7 @@ var urgent = []Code{
 	UnsignedChangeRejected, codeFenceOpen, SharedKeyExposed, RevocationUnpublished, CeremonyDue, RevocationLost, codeLeakedKeyTrusted,
 	codeRevokedAccepted, codeCompromisedLogin,
 	// A failed node causes many of the problems below.
-	codeKeyStoreFailed, codeKeyStoreSlow, codeDiskSlow, codeClockOff, codeNodeUnreachable,
+	codeKeyStoreFailed, codeKeyStoreSlow, codeDiskSlow, codeClockOff, codeLinkDown, codeCutOff, codeNodeUnreachable,
 	// Verifiers reject what they should accept, or nothing can be signed.
 	CRLExpired, Unverifiable, NoKeyPair, KeyUnavailable, codeKeyPairsWait, codeCannotIssue, codeKeyCertificateInvalid,
 	// One more failure causes an outage.

@@ -64,6 +64,8 @@ const (
 	codeClockOff            Code = "clock_off"
 	codeCertificateExpiring Code = "certificate_expiring"
 	codeDiskFilling         Code = "disk_filling"
+	codeLinkDown            Code = "link_down"
+	codeCutOff              Code = "cut_off"
 	codeNoLease             Code = "no_lease"
 	codeNoQuorum            Code = "no_quorum"
 	codeNoLeader            Code = "no_leader"
@@ -113,6 +115,7 @@ const (
 	codeTeamHoldsKey     Code = "team_holds_key"
 	codeJWTRuleOverlap   Code = "jwt_rule_overlap"
 	codeRaisePostponed   Code = "raise_postponed"
+	codeLinkFlapping     Code = "link_flapping"
 	codeRegionMissing    Code = "region_missing"
 
 	codeCertificatesLate    Code = "certificates_late"

@@ -86,6 +86,14 @@ var ruleCases = []ruleCase{
 	{"node_unreachable", warns(cluster, "node2", "does not answer since 1970-01-01T00:00:01Z"), func(w *world) {
 		w.node2.State, w.node2.HeardAt = "unreachable", time.Unix(1, 0)
 	}},
+	{"link_down", warns(cluster, "node2,node3", "the link between node2 and node3 is down"), func(w *world) {
+		w.node2.Network = &health.Network{Links: []health.Link{{Peer: w.nodes[2], State: health.LinkTimeout, Confirmed: true}}}
+		w.others.Network = &health.Network{Serving: time.Hour}
+	}},
+	{"link_flapping", warns(cluster, "node2,node3", "with 4 outages"), func(w *world) {
+		w.node2.Network = &health.Network{Links: []health.Link{{Peer: w.nodes[2], State: health.LinkUp, Flaps: 4}}}
+	}},
+	{"cut_off", warns(cluster, "n1", "use node2"), func(w *world) { w.status.Leader, w.node2.Staleness = "", new(time.Second) }},
 	{"disk_full", critical(cluster, "node2", "is full"), func(w *world) { w.node2.DiskFull = true }},
 	{"disk_filling", critical(cluster, "node2", "full in 1.0 days"), func(w *world) { w.node2.DiskFullIn = new(day) }},
 	{"disk_filling", warns(cluster, "node2", "full in 13.0 days"), func(w *world) { w.node2.DiskFullIn = new(13 * day) }},

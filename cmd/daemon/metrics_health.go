@@ -58,7 +58,14 @@ func (d *Daemon) clusterHealth() health.Cluster {
 }
 
 func (d *Daemon) unavailableNodes(ctx context.Context) []lifecycle.NodeID {
-	return slices.Collect(maps.Keys(d.clusterStatus(ctx).Outages(d.node.View())))
+	status := d.clusterStatus(ctx)
+	outages := status.Outages(d.node.View())
+	for id, h := range status.Nodes {
+		if h.Relayed && h.Silent { // it is running, but this node cannot give it any work
+			outages[id] = health.Unreachable
+		}
+	}
+	return slices.Collect(maps.Keys(outages))
 }
 
 // Describe implements prometheus.Collector.

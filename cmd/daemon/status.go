@@ -31,7 +31,7 @@ func (d *Daemon) clusterStatus(ctx context.Context) api.ClusterStatus {
 		}
 		h := nodeHealth(r, raftState(s, r.Node, d.node.NodeID(), raftVoters[r.Node], heard))
 		if r.Node != d.node.NodeID() {
-			h.LeaseUsable, h.LeaseWhy, h.LeaseExpires = leaseOf(r, heard, d.longestLease())
+			h.LeaseUsable, h.LeaseWhy, h.LeaseExpires = leaseOf(r, heard || s.Relayed[r.Node], d.longestLease())
 		}
 		if r.Node == d.node.NodeID() { // before format 8, reports omit them
 			h.FailingTasks = d.failingTasks()
@@ -40,8 +40,29 @@ func (d *Daemon) clusterStatus(ctx context.Context) api.ClusterStatus {
 		if !heard {
 			h.ClockOffset = nil // unknown at present
 		}
+		h.Silent, h.Relayed, h.LeaderLost = !heard, s.Relayed[r.Node], s.LeaderLost[r.Node]
+		h.Network = networkHealth(r.Network)
+		if r.Lease.Usable {
+			h.SigningAge = new(time.Duration(r.AgeMS) * time.Millisecond)
+		}
 		h.HeardAt = time.Now().Add(-time.Duration(r.AgeMS) * time.Millisecond)
 		out.Nodes[r.Node] = h
+	}
+	return out
+}
+
+// networkHealth converts a report, which may be nil, and adds its age to the durations.
+func networkHealth(r *cluster.NetworkReport) *health.Network {
+	if r == nil {
+		return nil
+	}
+	out := &health.Network{Leader: r.Leader, Term: r.Term}
+	if r.Serving > 0 {
+		out.Serving = r.Serving + r.Age
+	}
+	for _, l := range r.Links {
+		out.Links = append(out.Links, health.Link{Peer: l.Peer, State: health.LinkState(l.State), For: l.For + r.Age, RoundTrip: l.RoundTrip,
+			Checked: l.Checked + r.Age, Confirmed: l.Confirmed, Incoming: l.Incoming, Flaps: l.Flaps})
 	}
 	return out
 }

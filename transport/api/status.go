@@ -42,12 +42,16 @@ func (c *call) showStatus() (any, error) {
 	if c.caller.TokenID == "" && c.caller.Admission.IDP == "" && c.r.TLS != nil && len(c.r.TLS.PeerCertificates) > 0 {
 		s.Certificate = c.r.TLS.PeerCertificates[0]
 	}
+	topology := s.Topology()
 	for _, n := range s.Members() {
 		h, heard := known.Nodes[n.ID]
 		w := nodeStatus(n, h, heard, s.Leader)
 		w.Keystore.Algorithms, w.Region, w.UnusableKeys = c.algorithms(n), n.Region, s.UnusableKeys(n.ID)
 		if trip, ok := known.RoundTrips[n.ID]; ok {
 			w.RoundTripMS = ms(&trip)
+		}
+		if h.Network != nil {
+			w.Leader, w.Links = nodeName(s.View, h.Network.Leader), nodeLinks(s, topology, n.ID)
 		}
 		out.Nodes = append(out.Nodes, w)
 	}
@@ -119,6 +123,23 @@ func nodeStatus(n *lifecycle.Node, h NodeHealth, heard bool, leader lifecycle.No
 		w.State = unreachable
 	}
 	return w
+}
+
+// nodeLinks returns the links that a node has reported, sorted by the peer's name.
+func nodeLinks(s health.Status, topology health.Topology, id lifecycle.NodeID) (links []wire.Link) {
+	for _, peer := range s.Members() {
+		l := s.Link(id, peer.ID)
+		if l.State == "" {
+			continue
+		}
+		w := wire.Link{Peer: peer.Name, State: string(l.State), Since: wire.Time(s.Now - lifecycle.Instant(l.For.Milliseconds())),
+			Flaps: l.Flaps, Broken: topology.Broken(id, peer.ID)}
+		if l.State == health.LinkUp {
+			w.RoundTripMS = ms(&l.RoundTrip)
+		}
+		links = append(links, w)
+	}
+	return links
 }
 
 func ms(d *time.Duration) *int64 {

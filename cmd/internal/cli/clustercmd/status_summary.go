@@ -176,6 +176,8 @@ func nodeTable(nodes []wire.NodeStatus) *output.View {
 		{"REGION", slices.ContainsFunc(nodes, func(n wire.NodeStatus) bool { return n.Region != "" }),
 			func(n *wire.NodeStatus) string { return output.OrDash(n.Region) }},
 		{"ROLE", true, roleCell},
+		{"CANNOT REACH", slices.ContainsFunc(nodes, func(n wire.NodeStatus) bool { return len(brokenLinks(&n)) > 0 }),
+			func(n *wire.NodeStatus) string { return output.OrDash(strings.Join(brokenLinks(n), ", ")) }},
 		{"SIGNING", true, signingCell},
 		{"KEY STORE", true, keystoreCell},
 		{"DISK FULL IN", slices.ContainsFunc(nodes, func(n wire.NodeStatus) bool { return n.DiskFullInMS != nil }),
@@ -197,16 +199,42 @@ func nodeTable(nodes []wire.NodeStatus) *output.View {
 
 const unreachableState = "unreachable"
 
-func roleCell(n *wire.NodeStatus) string {
-	if !slices.Contains(n.Roles, "voter") {
-		return n.State + " (no vote)"
+// hasNoReport is false for an unreachable node whose report came through another node.
+func hasNoReport(n *wire.NodeStatus) bool { return n.State == unreachableState && len(n.Links) == 0 }
+
+// brokenLinks returns the running nodes that a node cannot reach.
+func brokenLinks(n *wire.NodeStatus) (peers []string) {
+	for _, l := range n.Links {
+		if l.Broken {
+			peers = append(peers, l.Peer)
+		}
 	}
-	return n.State
+	return peers
+}
+
+// roleCell prefers the node's own report, so that the table is the same on both sides of a broken link.
+func roleCell(n *wire.NodeStatus) string {
+	role, voter := n.State, slices.Contains(n.Roles, "voter")
+	switch {
+	case len(n.Links) == 0:
+	case n.Leader == n.Node:
+		role = "leader"
+	case n.Leader == "" && len(brokenLinks(n)) > 0:
+		role = "cut off"
+	case n.State == unreachableState && voter:
+		role = "follower"
+	case n.State == unreachableState:
+		role = "nonvoter"
+	}
+	if !voter {
+		return role + " (no vote)"
+	}
+	return role
 }
 
 func signingCell(n *wire.NodeStatus) string {
 	switch {
-	case n.State == unreachableState:
+	case hasNoReport(n):
 		return "unknown"
 	case !n.Lease.Usable:
 		return strings.TrimSuffix("no: "+string(n.Lease.Why), ": ")
@@ -217,7 +245,7 @@ func signingCell(n *wire.NodeStatus) string {
 }
 
 func keystoreCell(n *wire.NodeStatus) string {
-	if n.State == unreachableState {
+	if hasNoReport(n) {
 		return "unknown" // the node reported its key store before it became unreachable
 	}
 	if k := &n.Keystore; k.Driver == "" || !k.OK || k.Failing || k.Missing+k.Orphans > 0 {

@@ -63,5 +63,11 @@ func (s *Session) quorumProblem(ctx context.Context) string {
 			return p.Message
 		}
 	}
+	for _, p := range now.Problems {
+		concernsNode := slices.Contains(strings.Split(p.Subject, ","), now.AnsweredBy)
+		if now.Leader == "" && concernsNode && (p.Code == "link_down" || p.Code == "cut_off") {
+			return p.Message
+		}
+	}
 	return ""
 }
