@@ -90,9 +90,15 @@ func (c *Client) Log(ctx context.Context, opts ...Option) (wire.List[wire.LogEnt
 }
 
 // Audit lists records of one node's journal. Select the node with At. Filters: wire.QueryKey,
-// QueryVersion, QueryKID, QueryActor, QuerySince, QueryUntil.
+// QueryVersion, QueryKID, QueryActor, QuerySince, QueryUntil, and the option ForRequest.
 func (c *Client) Audit(ctx context.Context, opts ...Option) (wire.List[wire.AuditRecord], error) {
 	return list[wire.AuditRecord](ctx, c, wire.PathAudit, opts)
+}
+
+// ForRequest limits Audit to the records of one request. The call fails with wire.Invalid if id is
+// empty, or if the node's release lacks this filter.
+func ForRequest(id string) Option {
+	return func(c *call) { c.query.Set(wire.QueryRequest, id) }
 }
 
 // AcknowledgeJournalLoss stops Status and AuditCheck from reporting the audit records that a node

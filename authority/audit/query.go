@@ -15,6 +15,7 @@ type Filter struct {
 	KID       string
 	Principal string
 	Node      string
+	RequestID string
 	Since     time.Time // at or after
 	Until     time.Time // before
 	AfterSeq  uint64    // only records with a higher number, to continue after a page
@@ -127,6 +128,7 @@ func (f *Filter) matches(e *Entry) bool {
 	return e.Seq > f.AfterSeq &&
 		f.matchesUse(e.Key, e.Version, e.KID, e.Principal) &&
 		(f.Node == "" || f.Node == e.Node) &&
+		(f.RequestID == "" || f.RequestID == e.RequestID) &&
 		(f.Since.IsZero() || !e.At.Before(f.Since)) &&
 		(f.Until.IsZero() || e.At.Before(f.Until))
 }

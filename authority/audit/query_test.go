@@ -31,7 +31,7 @@ func TestQueryFilters(t *testing.T) {
 	for i := range 12 {
 		r := Record{
 			At: instant.Add(time.Duration(i) * time.Minute), Kind: Decision, Key: fmt.Sprintf("k%d", i%2),
-			Version: uint64(i%3 + 1), KID: fmt.Sprintf("kid%d", i%4), Principal: fmt.Sprintf("p%d", i%6),
+			Version: uint64(i%3 + 1), KID: fmt.Sprintf("kid%d", i%4), Principal: fmt.Sprintf("p%d", i%6), RequestID: fmt.Sprintf("r%d", i%5),
 		}
 		if _, err := j.Append(t.Context(), r); err != nil {
 			t.Fatal(err)
@@ -49,6 +49,7 @@ func TestQueryFilters(t *testing.T) {
 		"version":   {Filter{Version: 3}, []uint64{3, 6, 9, 12}},
 		"kid":       {Filter{KID: "kid0"}, []uint64{1, 5, 9}},
 		"principal": {Filter{Principal: "p5"}, []uint64{6, 12}},
+		"request":   {Filter{RequestID: "r1"}, []uint64{2, 7, 12}},
 		"both":      {Filter{Key: "k0", Version: 1}, []uint64{1, 7}},
 		"node":      {Filter{Node: "n1", Limit: 2}, []uint64{1, 2}},
 		"no node":   {Filter{Node: "n2"}, []uint64{}},

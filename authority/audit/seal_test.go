@@ -148,6 +148,7 @@ func TestSealKeepsQueryResults(t *testing.T) {
 		{Key: "busy", Version: 2}, {Principal: "ci-1"}, {Principal: `a "quoted\" caller\`}, {Node: "n1", Limit: 1}, {Node: "n2"},
 		{Since: sealTime.Add(-20 * time.Second), Until: sealTime.Add(-19 * time.Second)}, {Key: "rare", Since: sealTime.Add(-15 * time.Second)},
 	}
+	filters = append(filters, Filter{RequestID: must(queryAll(j, Filter{Key: "rare"}))[0].RequestID})
 	var want [][]Entry
 	for _, f := range filters {
 		want = append(want, must(queryAll(j, f)))

@@ -104,6 +104,10 @@ func (w *walk) selectFrom(f *sealedFile) (sel selection, err error) {
 	if filter.certificates {
 		sel.blocks &= f.Certificates
 	}
+	if filter.RequestID != "" {
+		sel.needle = appendMember(nil, `,"request_id":`, filter.RequestID)
+		return sel, nil // the summary does not count by request
+	}
 	if filter.Key != "" {
 		sel.needle = appendMember(nil, `,"key":`, filter.Key)
 	} else {

@@ -247,6 +247,8 @@ func (r *route) querySchema(name string) object {
 		return object{"type": "integer", "format": "int64", "minimum": 0}
 	case wire.QuerySince, wire.QueryUntil, wire.QueryExpires:
 		return object{"type": "string", "format": "date-time"}
+	case wire.QueryRequest:
+		return object{"type": "string", "format": "uuid"}
 	case wire.QueryBreak:
 		return object{"type": "string", "description": "why the change must not wait for the approvals it needs"}
 	case wire.QuerySelector:

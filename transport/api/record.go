@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -21,7 +23,7 @@ func init() {
 	declare(reading[wire.List[wire.Event]]("key.history", wire.PathHistory, "What happened to a key, oldest first", (*call).keyHistory, paged...).scoped().forConsole())
 	declare(reading[wire.List[wire.LogEntry]]("log.list", wire.PathLog, "Leaves of the lifecycle log", (*call).listLog, with(paged, wire.QueryFrom, wire.QuerySince)...).forConsole())
 	declare(reading[wire.List[wire.AuditRecord]]("audit.list", wire.PathAudit, "Records of this node's audit journal", (*call).listAudit,
-		with(paged, wire.QueryKey, wire.QueryVersion, wire.QueryKID, wire.QueryActor, wire.QueryNode, wire.QuerySince, wire.QueryUntil)...))
+		with(paged, wire.QueryKey, wire.QueryVersion, wire.QueryKID, wire.QueryActor, wire.QueryNode, wire.QuerySince, wire.QueryUntil, wire.QueryRequest)...))
 	declare(reading[wire.Status]("status", wire.PathStatus, "The cluster as this node sees it, problems first", (*call).showStatus).servesStale().forConsole().
 		omits("problems", access.PrincipalRead))
 	declare(reading[wire.List[wire.InventoryItem]]("report.inventory", wire.PathInventory, "Every instance of every key, as JSON or CSV", (*call).inventory, with(paged, queryFormat)...).alsoSends(typeCSV))
@@ -106,6 +108,12 @@ func (c *call) auditFilter() (f audit.Filter, err error) {
 	q := c.query
 	f = audit.Filter{Key: q.Get(wire.QueryKey), KID: q.Get(wire.QueryKID), Principal: q.Get(wire.QueryActor), Node: q.Get(wire.QueryNode)}
 	f.KID = c.snap.ResolveKID(lifecycle.KeyID(f.Key), f.KID)
+	if q.Has(wire.QueryRequest) {
+		f.RequestID = strings.ToLower(q.Get(wire.QueryRequest))
+		if _, err := command.RequestTime(f.RequestID); err != nil {
+			return f, wire.Errorf(wire.Invalid, "%s must be a UUIDv7, not %.40q", wire.QueryRequest, f.RequestID)
+		}
+	}
 	if f.Version, err = c.number(wire.QueryVersion, 0); err != nil {
 		return f, err
 	}

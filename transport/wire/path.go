@@ -172,6 +172,7 @@ const (
 	QueryOwner    = "owner"
 	QueryMatch    = "match" // a part of a key's name, owner or business reason, in any letter case
 	QueryActor    = "principal"
+	QueryRequest  = "request_id"  // of audit records
 	QuerySince    = "since"       // RFC 3339, at or after
 	QueryUntil    = "until"       // RFC 3339, before
 	QueryNonce    = "nonce"       // for a signed answer; chosen by the caller

@@ -270,6 +270,7 @@ func recordFlags() []cmdutil.Flag {
 		cmdutil.Uint64("version", "filter by key version `N`").Query(wire.QueryVersion),
 		cmdutil.String("kid", "filter by the key ID `KID`").Query(wire.QueryKID),
 		cmdutil.String("principal", "filter by `PRINCIPAL`").Query(wire.QueryActor).Complete(cmdutil.PrincipalNames),
+		cmdutil.String("request", "filter by the request `ID` from an error or a node's log"),
 		cmdutil.Bool("denied", "select only requests that were denied"),
 		sinceFlag().Query(wire.QuerySince),
 		untilFlag().Query(wire.QueryUntil),

@@ -79,6 +79,42 @@ func TestAuditAllNodes(t *testing.T) {
 	}
 }
 
+func TestAuditByRequest(t *testing.T) {
+	const id = "019b8a2e-7c00-7abc-8def-0123456789ab"
+	ignores := journal(true, wire.AuditRecord{Seq: 1}, wire.AuditRecord{Seq: 2, RequestID: id}, wire.AuditRecord{Seq: 3, RequestID: "other"})
+	rejects := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has(wire.QueryRequest) {
+			failing(wire.Invalid)(w, r)
+			return
+		}
+		ignores(w, r)
+	}
+	filters := func(w http.ResponseWriter, r *http.Request) {
+		if got := r.URL.Query().Get(wire.QueryRequest); got != id {
+			t.Errorf("the node got the filter %q", got)
+		}
+		journal(true, wire.AuditRecord{Seq: 7, At: 1, RequestID: id})(w, r)
+	}
+	for _, tt := range []struct {
+		flags  string
+		n1     http.HandlerFunc
+		code   int
+		stdout string
+	}{
+		{"--request " + id, ignores, 0, "2 7"},
+		{"--request " + strings.ToUpper(id), rejects, 0, "2 7"},
+		{"--limit 1 --request " + id, rejects, 0, "2"},
+		{"--request " + id, failing(wire.Invalid), 3, "7"},
+		{"--request " + id[:8], ignores, 2, ""},
+		{"--request=", ignores, 2, ""},
+	} {
+		got := clitest.Run(t, nodeList(t, tt.n1, filters), "audit list --all-nodes -o name "+tt.flags)
+		if got.Code != tt.code || strings.Join(strings.Fields(got.Stdout), " ") != tt.stdout {
+			t.Errorf("%s: got %+v, want %d, %q", tt.flags, got, tt.code, tt.stdout)
+		}
+	}
+}
+
 func TestAuditExportWarnsOnStderr(t *testing.T) {
 	node := journal(true, wire.AuditRecord{Seq: 1, Node: "n1"}, wire.AuditRecord{Seq: 2, Node: "n1"})
 	for format, lines := range map[string]int{"table": 1, "json": 1, "csv": 2} {

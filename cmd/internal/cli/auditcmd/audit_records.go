@@ -3,11 +3,13 @@ package auditcmd
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -28,6 +30,9 @@ func findRecords(s *cmdutil.Session) (foundRecords, error) {
 	if s.Bool("denied") {
 		found.list.Warnings = append(found.list.Warnings, "journals omit requests that failed authentication, such as those with an expired or revoked credential")
 	}
+	if s.RequestID() != "" && requestFilter(s) == "" {
+		found.list.Warnings = append(found.list.Warnings, "--request-id does not filter records; use --request")
+	}
 	return found, err
 }
 
@@ -45,6 +50,11 @@ func (p *recordProgress) add(records int) {
 func readJournals(s *cmdutil.Session, progress *recordProgress) (found foundRecords, err error) {
 	if err := checkAllNodes(s); err != nil {
 		return found, err
+	}
+	if id := requestFilter(s); id != "" {
+		if _, err := command.RequestTime(id); err != nil {
+			return found, cmdutil.Usagef("--request %.40q is not a request ID: pass the whole UUID", id)
+		}
 	}
 	if s.String("dir") != "" {
 		found.list, err = readRecords(s)
@@ -75,6 +85,11 @@ func readJournals(s *cmdutil.Session, progress *recordProgress) (found foundReco
 	return found, err
 }
 
+// requestFilter returns the value of --request as journals store it.
+func requestFilter(s *cmdutil.Session) string {
+	return strings.ToLower(strings.TrimSpace(s.String("request")))
+}
+
 // journalOf returns the name of the node whose journal was read, if the caller named no node.
 func journalOf(records []wire.AuditRecord) string {
 	if len(records) == 0 {
@@ -85,15 +100,25 @@ func journalOf(records []wire.AuditRecord) string {
 
 // fetchRecords reads the journal of the node that at selects, or of any node if at is nil. It applies
 // --denied in the client, so that it works with older nodes, and no request scans a whole journal.
+// It also applies --request in the client, for nodes that lack that filter.
 func fetchRecords(s *cmdutil.Session, c *client.Client, at, filters []client.Option, progress *recordProgress) (recordList, error) {
 	limit, cursor, denied := s.Int("limit"), s.String("cursor"), s.Bool("denied")
-	if !denied && (limit > 0 || cursor != "") {
+	request := requestFilter(s)
+	if !denied && request == "" && (limit > 0 || cursor != "") {
 		return c.Audit(s.Ctx, slices.Concat(at, filters, []client.Option{client.Page(limit, cursor)})...)
 	}
 	var found recordList
-	selected := selection{denied: denied, limit: limit}
+	var byRequest []client.Option
+	if request != "" {
+		byRequest = []client.Option{client.ForRequest(request)}
+	}
+	selected := selection{denied: denied, request: request, limit: limit}
 	for {
-		page, err := c.Audit(s.Ctx, slices.Concat(at, filters, []client.Option{client.Page(wire.MaxListLimit, cursor)})...)
+		page, err := c.Audit(s.Ctx, slices.Concat(at, filters, byRequest, []client.Option{client.Page(wire.MaxListLimit, cursor)})...)
+		if byRequest != nil && wire.CodeOf(err) == wire.Invalid { // if another filter is invalid, the retry fails too
+			byRequest = nil
+			continue
+		}
 		if err != nil {
 			return found, err
 		}
@@ -128,7 +153,7 @@ func readRecords(s *cmdutil.Session) (l recordList, err error) {
 		return l, err
 	}
 	f := audit.Filter{Key: s.String("key"), Version: s.Uint64("version"), KID: s.String("kid"), Principal: s.String("principal"),
-		Node: s.String("node"), Since: since.Time(), Until: until.Time()}
+		Node: s.String("node"), RequestID: requestFilter(s), Since: since.Time(), Until: until.Time()}
 	l.Warnings = audit.StartWarnings(s.String("dir"), f)
 	selected := selection{denied: s.Bool("denied"), limit: s.Int("limit")}
 	for e, err := range audit.Query(s.String("dir"), f) {
@@ -143,14 +168,18 @@ func readRecords(s *cmdutil.Session) (l recordList, err error) {
 	return l, nil
 }
 
-// A selection applies --denied and --limit to the records of one journal.
+// A selection applies --denied, --request and --limit to the records of one journal.
 type selection struct {
-	denied bool
-	limit  int
+	denied  bool
+	request string
+	limit   int
 }
 
 // add appends r to l if it is selected, and reports whether l is full.
 func (s selection) add(l *recordList, r wire.AuditRecord) (full bool) {
+	if s.request != "" && r.RequestID != s.request {
+		return false
+	}
 	if s.denied {
 		l.Items = withoutChallenge(l.Items, &r)
 		if !isDenied(&r) {
