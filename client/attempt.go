@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -14,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -113,13 +115,27 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 		t.client.noteResponse(base, resp.Header)
 	}
 	if cl.raw && resp.StatusCode == http.StatusOK && timer.Stop() {
+		t.logSuccess(ctx, base, resp.Header, time.Since(started))
 		return result{base: base, answered: true, stream: &stream{resp.Body, resp.Header, done}}, ""
 	}
 	defer done()
 	defer resp.Body.Close()
 	r, redirect = t.answer(ctx, base, resp, asked, started)
 	r.took = time.Since(connected)
+	if r.err == nil && redirect == "" {
+		t.logSuccess(ctx, base, resp.Header, time.Since(started))
+	}
 	return r, redirect
+}
+
+// logSuccess logs what a user needs to find the request in the logs of the nodes. After forwarding,
+// the node that responded differs from the one that was called.
+func (t *attempts) logSuccess(ctx context.Context, base string, h http.Header, took time.Duration) {
+	if !t.client.log.Enabled(ctx, slog.LevelDebug) {
+		return
+	}
+	t.client.log.DebugContext(ctx, "attempt succeeded", "node", base, "request_id", cmp.Or(t.call.requestID, h.Get(wire.HeaderRequestID)),
+		"served_by", h.Get(wire.HeaderNode), "method", t.call.method, "path", userinput.Redact(t.call.path), "took", took.Round(100*time.Microsecond))
 }
 
 // unanswered handles an attempt without an answer. If the caller has given up, the call ends;

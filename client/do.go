@@ -348,7 +348,7 @@ func (t *attempts) unavailable(err error) *Unavailable {
 	// ErrLate can also follow a connection attempt that timed out.
 	reached := t.refused != nil && !errors.Is(t.refused, ErrLate) || len(t.untrusted) > 0 || t.misdated
 	return &Unavailable{Tried: lastOf(t.tried), Err: err, UntrustedCertificate: len(t.untrusted) > 0, DifferentCluster: t.foreign, OutsideValidity: t.misdated,
-		positionRefused: t.behind, mayNeedProxy: t.client.ignoresProxy && !reached}
+		RequestID: t.call.requestID, positionRefused: t.behind, mayNeedProxy: t.client.ignoresProxy && !reached}
 }
 
 const maxTried = 8 // the last few attempts say enough

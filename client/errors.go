@@ -64,6 +64,9 @@ type Unavailable struct {
 	// this host's clock.
 	OutsideValidity bool
 
+	// RequestID finds the call in the nodes' logs and audit journals. It is empty for a read.
+	RequestID string
+
 	positionRefused bool // a node has not reached the position that the client has seen
 	mayNeedProxy    bool // no node was reached, and the client ignored https_proxy
 }
@@ -96,6 +99,9 @@ func (e *EpochChanged) Is(target error) bool { return target == ErrEpoch } //nol
 func RequestIDOf(err error) string {
 	if unknown, ok := errors.AsType[*OutcomeUnknown](err); ok {
 		return unknown.RequestID
+	}
+	if gone, ok := errors.AsType[*Unavailable](err); ok && gone.RequestID != "" {
+		return gone.RequestID
 	}
 	if refused, ok := errors.AsType[*wire.Error](err); ok {
 		return refused.RequestID

@@ -181,7 +181,15 @@ func PrintError(w io.Writer, asJSON bool, err error) int {
 	if e.Hint != "" {
 		fmt.Fprintf(w, "hint: %s\n", output.Sanitize(e.Hint))
 	}
+	if e.Exit == ExitUnavailable && e.omitsRequestID() {
+		fmt.Fprintf(w, "request ID: %s\n", output.Sanitize(e.RequestID))
+	}
 	return e.Exit
+}
+
+// omitsRequestID reports whether there is a request ID that the message and the hint do not show.
+func (e ErrorInfo) omitsRequestID() bool {
+	return e.RequestID != "" && !strings.Contains(e.Message+e.Hint, e.RequestID)
 }
 
 // WantsJSON looks for -o json in arguments that may not be parseable.

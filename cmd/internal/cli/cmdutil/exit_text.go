@@ -26,7 +26,7 @@ func PrintTextError(t *output.Terminal, err error, advice []string) int {
 		m.Details[0] = "Next: " + m.Details[0]
 	}
 	uncertain := e.Exit == ExitUnknown || m.Status == output.Waiting
-	if uncertain && e.RequestID != "" && !strings.Contains(e.Message+e.Hint, e.RequestID) {
+	if (uncertain || e.Exit == ExitUnavailable) && e.omitsRequestID() {
 		m.Details = append(m.Details, "Request ID: "+e.RequestID)
 	}
 	m.Details = append(m.Details, advice...)
