@@ -274,7 +274,7 @@ func (p *problems) distance() {
 		p.add(warning, codeTimingTooShort, far, "chancery cluster set timing=wan",
 			"a round trip from %s to %s takes %d ms, and the timing profile %s is for %d ms: signing can pause when the leader fails", p.SelfName, far, longest.Milliseconds(), lifecycle.TimingLocal, localTrip.Milliseconds())
 	case longest > wanTrip:
-		p.add(warning, codeTimingTooShort, far, "give the vote of "+far+" to a nearer node",
+		p.add(warning, codeTimingTooShort, far, "give the vote to a nearer node: chancery node promote NODE --voter, then chancery node demote "+far,
 			"a round trip from %s to %s takes %d ms, and the timing profile %s is for %d ms: signing can pause when the leader fails", p.SelfName, far, longest.Milliseconds(), timing, wanTrip.Milliseconds())
 	}
 }

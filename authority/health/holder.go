@@ -186,6 +186,9 @@ func (hs Holders) RecoveryHint() string {
 	for _, h := range slices.Concat(hs.intact(), hs.relevant()) {
 		switch name := h.Node.Name; h.State {
 		case Unreachable:
+			if isDrained(h.Node) {
+				return maintenanceHint(name)
+			}
 			return "start " + name + "; " + AdoptHint(name)
 		case GivenUp:
 			if !h.Node.Compromised {
@@ -209,6 +212,11 @@ func (hs Holders) RecoveryHint() string {
 		}
 	}
 	return ""
+}
+
+// maintenanceHint is the hint for a drained node that was stopped, which an operator did on purpose.
+func maintenanceHint(node string) string {
+	return "when the maintenance of " + node + " is finished and it runs again: chancery node resume " + node
 }
 
 // AdoptHint returns the command that recovers the keys of a lost node.

@@ -224,7 +224,14 @@ func (p *problems) noQuorumHint(t Topology, q Quorum) string {
 // noSpareVoter reports that the missing voters leave no margin, unless link_down explains all of them.
 func (p *problems) noSpareVoter(t Topology, q Quorum) {
 	running, silent, stopped := p.notCounted(t)
+	drained := func(name string) bool { return isDrained(p.View.NodeByName(name)) }
 	var hints []string
+	for _, name := range slices.Concat(stopped, silent) {
+		if drained(name) {
+			hints = append(hints, maintenanceHint(name))
+		}
+	}
+	stopped, silent = slices.DeleteFunc(stopped, drained), slices.DeleteFunc(silent, drained)
 	if len(stopped) > 0 {
 		hints = append(hints, "start "+strings.Join(stopped, " or "))
 	}

@@ -189,7 +189,11 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 		if p.Leader != "" { // otherwise nobody can remove it
 			hint += "; " + lostNodeHint(n.Name)
 		}
-		p.add(warning, codeNodeUnreachable, n.Name, p.partitionHint(n, hint), "%s does not answer%s", n.Name, since)
+		hint = p.partitionHint(n, hint)
+		if isDrained(n) {
+			hint = maintenanceHint(n.Name)
+		}
+		p.add(warning, codeNodeUnreachable, n.Name, hint, "%s does not answer%s", n.Name, since)
 		return
 	}
 	if h.DiskFull {

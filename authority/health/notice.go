@@ -23,7 +23,7 @@ func (s Status) Notices() []Finding {
 	p.run(AboutCertificates, p.delegatedProfiles, p.certificateNotices)
 	p.run(AboutPrincipals, p.teamCAs, p.teamHeldKeys, p.teamRules, p.postponedRaise)
 	p.run(AboutCluster, func() { p.unconfirmedKeys(false) })
-	p.run(AboutCluster, p.flappingLinks, p.missingRegions)
+	p.run(AboutCluster, p.flappingLinks, p.missingRegions, p.regionLosses, p.leaderRegions)
 	p.run(AboutCluster, func() { p.slowDisks(false) })
 	p.run(AboutCluster, p.slowKeyStores)
 	p.run(AboutConsumers, func() { p.consumerTokens(false) })

@@ -118,6 +118,10 @@ const (
 	codeLinkFlapping     Code = "link_flapping"
 	codeRegionMissing    Code = "region_missing"
 
+	codeRegionHoldsQuorum Code = "region_holds_quorum"
+	codeRegionHoldsKey    Code = "region_holds_key"
+	codeLeaderRegionEmpty Code = "leader_region_without_voter"
+
 	codeCertificatesLate    Code = "certificates_late"
 	codeCertificatesExpired Code = "certificates_expired"
 	codeRenewalsUnknown     Code = "renewals_unknown"

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // Region says what the loss of all nodes in a region would mean, in addition to the nodes that are
@@ -42,6 +44,114 @@ func (s Status) regionNames() (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// regionLosses reports the regions that the cluster cannot afford to lose. A cluster in one region
+// has chosen that risk.
+func (p *problems) regionLosses() {
+	regions := p.regionNames()
+	if len(regions) < 2 {
+		return
+	}
+	p.regionsHoldingQuorum(regions)
+	// A key with one signer depends on that node, which Redundancy reports.
+	copied := slices.DeleteFunc(p.signerPlacements(), func(pl placement) bool { return len(pl.holders) < 2 })
+	for _, region := range regions {
+		local := slices.DeleteFunc(slices.Clone(copied), func(pl placement) bool {
+			return !slices.ContainsFunc(pl.holders, func(h Holder) bool { return h.Node.Region == region })
+		})
+		if keys := p.onlyCopiesIn(region, local); keys != "" {
+			p.add(warning, codeRegionHoldsKey, region, "to see the holders: chancery key show KEY; to add one elsewhere: chancery key share --help",
+				"no node that is known to be outside %s has a live copy of %s", region, keys)
+		}
+	}
+}
+
+// regionsHoldingQuorum reports each region that has too many of the voters. One more notice lists
+// the regions that are needed only because of an outage.
+func (p *problems) regionsHoldingQuorum(regions []string) {
+	now := p.voters()
+	healthy := now.allCounting()
+	always := healthy.dependsOn(regions)
+	var uncertain []string
+	for _, region := range always {
+		if healthy.afterLossOf(region) == QuorumUnknown {
+			uncertain = append(uncertain, region)
+			continue
+		}
+		local := healthy.in(region)
+		p.add(warning, codeRegionHoldsQuorum, region, p.spreadVotersHint(local, regions),
+			"%s has %d of %d voters, so losing that region would cost the quorum", region, len(local), len(healthy))
+	}
+	if len(uncertain) > 0 {
+		p.add(warning, codeRegionHoldsQuorum, "", "set region in chancery.toml on "+shortList(healthy.in("").names())+", and restart one node at a time",
+			"%s", healthy.describeDependence(uncertain))
+	}
+	meanwhile := slices.DeleteFunc(now.dependsOn(regions), func(region string) bool { return slices.Contains(always, region) })
+	if len(meanwhile) > 0 && now.spare() >= 0 && p.Leader != "" { // otherwise no_quorum or no_leader is reported
+		absent := now.filter(func(v voter) bool { return !v.counts }).names()
+		p.add(warning, codeRegionHoldsQuorum, "", "postpone maintenance on other voters; chancery node wait "+absent[0],
+			"without %s, %s", shortList(absent), now.describeDependence(meanwhile))
+	}
+}
+
+// spreadVotersHint returns how to make the quorum independent of the region of the voters in local.
+func (p *problems) spreadVotersHint(local voterSet, regions []string) string {
+	const guide = "docs/operations/regions.md#place-the-voters"
+	if len(regions) == 2 {
+		return "with two regions that is inevitable, so a third region is needed: add a voter there with chancery node token --voter, and see " + guide
+	}
+	region := local[0].node.Region
+	add := "add a voter in another region: chancery node token --voter"
+	for _, n := range slices.Backward(p.Members()) {
+		if !n.Voter && n.Status == lifecycle.Member && !mayBeIn(n.Region, region) {
+			add = "give a vote to another region: chancery node promote " + n.Name + " --voter --plan"
+		}
+	}
+	if len(local) > 1 {
+		add += "; or take one from " + region + ": chancery node demote " + local[len(local)-1].node.Name + " --plan"
+	}
+	return add + "; see " + guide
+}
+
+// LeaderRegionWarnings returns a warning, with its hint, for each of the preferred regions that has no
+// voter in v.
+func LeaderRegionWarnings(v *state.View, preferred []string) (warnings []string) {
+	p := &problems{Status: Status{Cluster: Cluster{View: v}}}
+	p.leaderRegionsWithoutVoter(preferred)
+	for _, f := range p.found {
+		warnings = append(warnings, f.Message+": "+f.Hint)
+	}
+	return warnings
+}
+
+func (p *problems) leaderRegions() {
+	p.leaderRegionsWithoutVoter(p.View.Cluster().Settings.LeaderRegions)
+}
+
+func (p *problems) leaderRegionsWithoutVoter(preferred []string) {
+	var withVoters []string
+	for _, n := range p.View.Voters() {
+		if n.Region != "" {
+			withVoters = append(withVoters, n.Region)
+		}
+	}
+	slices.Sort(withVoters)
+	withVoters = slices.Compact(withVoters)
+	for _, region := range preferred {
+		if slices.Contains(withVoters, region) {
+			continue
+		}
+		hint := "set region in each voter's chancery.toml"
+		if len(withVoters) > 0 {
+			hint = "choose among " + strings.Join(withVoters, ", ") + " with chancery cluster set leader_regions=REGION"
+		}
+		members := p.Members()
+		if i := slices.IndexFunc(members, func(n *lifecycle.Node) bool { return n.Region == region }); i >= 0 {
+			hint = "chancery node promote " + members[i].Name + " --voter --plan, or " + hint
+		}
+		p.add(warning, codeLeaderRegionEmpty, region, hint, "leader_regions lists %s, which has no voter and cannot lead", region)
+	}
 }
 
 // missingRegions reports the members without a region, if another member or a predecessor of the same

@@ -86,6 +86,8 @@ var ruleCases = []ruleCase{
 	{"node_unreachable", warns(cluster, "node2", "does not answer since 1970-01-01T00:00:01Z"), func(w *world) {
 		w.node2.State, w.node2.HeardAt = "unreachable", time.Unix(1, 0)
 	}},
+	{"node_unreachable", warns(cluster, "node2", "when the maintenance of node2 is finished"), stopDrainedVoter},
+	{"no_spare_voter", warns(cluster, "", "when the maintenance of node2 is finished"), stopDrainedVoter},
 	{"link_down", warns(cluster, "node2,node3", "the link between node2 and node3 is down"), func(w *world) {
 		w.node2.Network = &health.Network{Links: []health.Link{{Peer: w.nodes[2], State: health.LinkTimeout, Confirmed: true}}}
 		w.others.Network = &health.Network{Serving: time.Hour}
@@ -389,6 +391,16 @@ var ruleCases = []ruleCase{
 	{"region_missing", warns(cluster, "node3", "--region eu-west"), replaceNodeInRegion},
 	{"region_missing", nil, setRegions(0, 1, 2)},
 	{"region_missing", nil, setRegions()},
+	{"region_holds_quorum", warns(cluster, "us", "a third region is needed"), placeVoters("us", "us", "eu")},
+	{"region_holds_quorum", nil, placeVoters("us", "eu", "ap")},
+	{"region_holds_quorum", nil, placeVoters("us", "us", "us")},
+	{"region_holds_quorum", nil, placeVoters("", "", "")},
+	{"region_holds_key", warns(cluster, "us", "outside us has a live copy of rel"), shareKeyInOneRegion},
+	{"region_holds_key", nil, func(w *world) { shareKeyInOneRegion(w); w.node2 = running }},
+	{"region_holds_key", nil, placeVoters("us", "eu", "ap")},
+	{"leader_region_without_voter", warns(cluster, "us-esat", "choose among eu, us"), preferRegion("us-esat")},
+	{"leader_region_without_voter", warns(cluster, "ap", "chancery node promote node3 --voter"), preferRegion("ap")},
+	{"leader_region_without_voter", nil, preferRegion("eu")},
 }
 
 const (

@@ -38,6 +38,9 @@ func statusSummary(st *wire.Status, development bool) *output.Summary {
 		redundancy = "The cluster " + rest // "It" would refer to the verifier
 	}
 	sum.AddSentence(redundancy)
+	if sentence := regionSentence(st); sentence != "" {
+		sum.AddSentence(sentence)
+	}
 	addProblems(sum, st.Problems, func(p wire.Problem) string { return p.Group })
 	addProblems(sum, slices.Concat(urgent, others), func(p wire.Problem) string { return p.Code })
 	for _, f := range st.OpenFences {
@@ -108,6 +111,36 @@ func redundancySentence(st *wire.Status) string {
 		return fmt.Sprintf("It cannot afford to lose a %s%s.", noun, reason)
 	}
 	return fmt.Sprintf("It cannot afford to lose another %s%s.", noun, reason)
+}
+
+// regionSentence says which regions the cluster can lose. It is empty for a cluster in one region, and
+// for one that has no quorum already.
+func regionSentence(st *wire.Status) string {
+	if len(st.Regions) < 2 || 2*st.Quorum.Reachable <= st.Quorum.Voters {
+		return ""
+	}
+	var lost, unknown, withKeys []string
+	for _, r := range st.Regions {
+		switch {
+		case r.QuorumAfterLoss == wire.QuorumLost:
+			lost = append(lost, r.Region)
+		case r.QuorumAfterLoss != wire.QuorumKept:
+			unknown = append(unknown, r.Region)
+		case r.OnlyCopies != "":
+			withKeys = append(withKeys, r.Region)
+		}
+	}
+	switch {
+	case len(lost) > 0 && len(unknown) > 0:
+		return "Its quorum depends on " + output.List(lost) + ", and may depend on " + output.List(unknown) + "."
+	case len(lost) > 0:
+		return "Its quorum depends on " + output.List(lost) + "."
+	case len(unknown) > 0:
+		return "Its quorum may depend on " + output.List(unknown) + "."
+	case len(withKeys) > 0:
+		return "Its quorum survives the loss of any one region, but some keys depend on " + output.List(withKeys) + "."
+	}
+	return "It survives the loss of any one region."
 }
 
 // maxSubjects is the number of similar problems whose subjects a message lists.
