@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/backup"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/webhook"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -245,7 +246,7 @@ func (s *Service) prepareRemoval(ctx context.Context, req Request, spec RemoveSp
 		return err
 	}
 	if n.ID == s.ledger.NodeID() {
-		return s.handOverLeadership(ctx, req, n)
+		return s.handOverLeadership(ctx, req, n, "remove")
 	}
 	if err := s.checkOtherVoter(n); err != nil {
 		return err
@@ -258,9 +259,9 @@ func (s *Service) prepareRemoval(ctx context.Context, req Request, spec RemoveSp
 	return s.stopNode(ctx, req, n, spec)
 }
 
-// handOverLeadership hands leadership over when this node is the one to be removed. The caller hears
-// that this is not the leader, and asks the next one.
-func (s *Service) handOverLeadership(ctx context.Context, req Request, n *lifecycle.Node) error {
+// handOverLeadership hands leadership over when this node is the one to be removed or demoted, as verb
+// says. The caller hears that this is not the leader, and asks the next one.
+func (s *Service) handOverLeadership(ctx context.Context, req Request, n *lifecycle.Node, verb string) error {
 	if s.checkOtherVoter(n) != nil {
 		return Refuse(state.LeaderCannotLeave, "promote another node first", "node %s leads the cluster, and no other node has a vote", n.Name)
 	}
@@ -268,7 +269,7 @@ func (s *Service) handOverLeadership(ctx context.Context, req Request, n *lifecy
 		return nil
 	}
 	if err := s.members.TransferLeadership(ctx, ""); err != nil && !errors.Is(err, ledger.ErrNotLeader) {
-		return Refuse(state.LeaderCannotLeave, "chancery node transfer-leader, then remove it", "node %s leads the cluster, and leadership could not be handed over: %v", n.Name, err)
+		return Refuse(state.LeaderCannotLeave, "chancery node transfer-leader, then "+verb+" it", "node %s leads the cluster, and leadership could not be handed over: %v", n.Name, err)
 	}
 	return ledger.ErrNotLeader
 }
@@ -296,7 +297,7 @@ func (s *Service) stopNode(ctx context.Context, req Request, n *lifecycle.Node, 
 		"node %s is quarantined and may hold a lease until %s: it is removed when it has certainly stopped signing", n.Name, w.FencedBy)
 }
 
-// checkOtherVoter refuses to remove the only voter.
+// checkOtherVoter refuses to remove or demote the only voter.
 func (s *Service) checkOtherVoter(n *lifecycle.Node) error {
 	if !n.Voter || hasOtherVoter(s.View(), n) {
 		return nil
@@ -317,12 +318,7 @@ func (s *Service) nodeChange(ctx context.Context, req Request, name string, make
 		if servers == nil || req.DryRun || moved {
 			return body, refs, nil
 		}
-		trial := &command.Command{Body: body, Header: command.Header{At: s.Now(), Actor: req.Caller.Principal, Node: s.ledger.NodeID(), Reads: refs,
-			RequestID: req.RequestID, RequestDigest: req.Digest[:]}}
-		if o, _ := state.Preview(v, trial); !o.OK() {
-			return nil, nil, o.Err()
-		}
-		if err := attachSignature(v, req, access.NodeEdit, trial); err != nil {
+		if err := s.checkBeforeServers(v, req, body, refs); err != nil {
 			return nil, nil, err
 		}
 		if err := servers(n); err != nil {
@@ -331,6 +327,17 @@ func (s *Service) nodeChange(ctx context.Context, req Request, name string, make
 		moved = true
 		return body, refs, nil
 	})
+}
+
+// checkBeforeServers returns why Apply would reject a change, including a missing signature. Raft's
+// configuration must not change for an entry that is then rejected.
+func (s *Service) checkBeforeServers(v *state.View, req Request, body command.Body, refs []command.RowRef) error {
+	trial := &command.Command{Body: body, Header: command.Header{At: s.Now(), Actor: req.Caller.Principal, Node: s.ledger.NodeID(), Reads: refs,
+		RequestID: req.RequestID, RequestDigest: req.Digest[:]}}
+	if o, _ := state.Preview(v, trial); !o.OK() {
+		return o.Err()
+	}
+	return attachSignature(v, req, access.NodeEdit, trial)
 }
 
 // TransferLeadership makes a voter the leader; with name "" the one with the newest log.
@@ -402,6 +409,7 @@ func (s *Service) SetSettingsAndKit(ctx context.Context, req Request, ifMatch ui
 				warnings = append(warnings, "webhook "+w.Name+` has a Slack URL without "format": "slack", so approvals and exports show its secret: set the format, and replace the URL if others have seen it`)
 			}
 		}
+		warnings = append(warnings, health.LeaderRegionWarnings(v, settings.LeaderRegions)...)
 		if b := settings.Backup; b != nil {
 			if _, err := backup.ParseRecipients(b.Recipients); err != nil {
 				return nil, nil, Refuse(state.Invalid, "chancery cluster show", "backup: %v", err)

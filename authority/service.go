@@ -74,6 +74,10 @@ type Service struct {
 
 	approvedCRLs approvedCRLs
 
+	// demoteMu is held by DemoteNode, so that each demotion checks the quorum that the previous one left,
+	// and by reconcileVote, so that it does not restore a vote between the two steps of a demotion.
+	demoteMu sync.Mutex
+
 	upgradeMu sync.Mutex // held by NextFormatRaise, so that concurrent requests read each event once
 	upgrade   upgradeWatch
 

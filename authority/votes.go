@@ -162,7 +162,7 @@ func (a *voteAssigner) reconcileServers(ctx context.Context, s *Service, v *stat
 		case !there && late(id):
 			a.logResult(s, n, "let a member replicate that Raft did not know", s.members.AddNonvoter(ctx, id, n.Addrs.Node))
 		case there && votes != n.Voter:
-			// A rebuilt or replaced voter need not wait: no change in progress takes a listed vote from Raft.
+			// A rebuilt or replaced voter need not wait: reconcileVote recognizes a demotion in progress.
 			if late(id) || n.Voter && v.Cluster().Settings.RequiresSignatures() {
 				a.reconcileVote(ctx, s, v, n)
 			}
@@ -183,7 +183,12 @@ func (a *voteAssigner) reconcileServers(ctx context.Context, s *Service, v *stat
 // Under signed_changes=required the table decides, because a leader can change the configuration
 // without any signature.
 func (a *voteAssigner) reconcileVote(ctx context.Context, s *Service, v *state.View, n *lifecycle.Node) {
-	switch {
+	if !s.demoteMu.TryLock() {
+		return // the next check sees the result of the demotion
+	}
+	defer s.demoteMu.Unlock()
+	switch current := s.View().Node(n.ID); {
+	case current == nil || current.Voter != n.Voter: // v is out of date
 	case !v.Cluster().Settings.RequiresSignatures():
 		cmd := s.commandOf(systemActor, &command.SetNodeRoles{ID: n.ID, Voter: !n.Voter, Signer: n.Signer})
 		a.logResult(s, n, "write down whether a node votes", s.proposeForVoters(ctx, v, cmd))

@@ -45,6 +45,11 @@ func (c *Client) Promote(ctx context.Context, name string, p wire.Promote, opts 
 	return c.operate(ctx, wire.PathPromote, name, p, opts)
 }
 
+// Demote takes a node's vote away. The node stays a member, and a signer if it is one.
+func (c *Client) Demote(ctx context.Context, name string, d wire.Demote, opts ...Option) (*wire.Operation, error) {
+	return c.operate(ctx, wire.PathDemote, name, d, opts)
+}
+
 // Quarantine stops a node from signing, or ends the quarantine.
 func (c *Client) Quarantine(ctx context.Context, name string, q wire.Quarantine, opts ...Option) (*wire.Operation, error) {
 	return c.operate(ctx, wire.PathQuarantine, name, q, opts)

@@ -74,6 +74,7 @@ var revokesNoCredential = map[string]string{
 	"cert.revoke-one": "it proposes the same entry as cert.revoke",
 	"idp.add":         "replacing a provider's keys is routine; a leak needs idp remove --compromised",
 	"node.promote":    "the node stays a member",
+	"node.demote":     "the node stays a member",
 	"node.quarantine": "the node stays a member",
 }
 

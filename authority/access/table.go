@@ -117,6 +117,7 @@ var Table = []Row{
 	{Route: "node.tunnel"}, // the other node authorizes what is sent through it
 	{Route: "node.token", Words: words("node token"), Right: NodeEdit, Kind: command.KindAddJoinToken},
 	{Route: "node.promote", Words: words("node promote"), Right: NodeEdit, Kind: command.KindSetNodeRoles, Ends: Fenced},
+	{Route: "node.demote", Words: words("node demote"), Right: NodeEdit, Kind: command.KindSetNodeRoles, Ends: Fenced},
 	{Name: "node status", Kind: command.KindSetNodeStatus, Ends: Fenced}, // what both of the following enter
 	{Route: "node.quarantine", Words: words("node quarantine", "node drain", "node resume"), Right: NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced, Emergency: true},
 	{Route: "node.remove", Words: words("node remove"), Right: NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced, Emergency: true},

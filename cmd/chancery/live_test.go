@@ -29,6 +29,11 @@ func TestClusterCommands(t *testing.T) {
 	liveStories(t, "testdata/cluster")
 }
 
+// TestDemote has its own cluster, because it changes the voters and stops a node.
+func TestDemote(t *testing.T) {
+	liveStories(t, "testdata/demote")
+}
+
 // liveStories runs the stories of a folder against a cluster that they share.
 func liveStories(t *testing.T, dir string, flags ...string) {
 	t.Helper()

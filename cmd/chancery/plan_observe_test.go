@@ -105,6 +105,9 @@ func (o *observer) observe(ts *testscript.TestScript, line []string) *observatio
 	}
 	for _, n := range s.nodes {
 		f.set(n.Status, "node %s", n.Name)
+		if slices.Contains(line, "demote") {
+			f.set(slices.Contains(n.Roles, "voter"), "node %s votes", n.Name)
+		}
 		if n.DrainedUntil != 0 {
 			f.set("drained", "node %s", n.Name)
 		}

@@ -155,6 +155,7 @@ var sentences = map[string]func(p *prediction, m []string){
 	`proposal (\S+) would be (rejected|withdrawn)`:           func(p *prediction, m []string) { p.facts.set(m[2], "proposal %s", m[1]) },
 
 	`node (\S+) would be (quarantined|drained|removed) .*`: func(p *prediction, m []string) { p.facts.set(m[2], "node %s", m[1]) },
+	`node (\S+) would lose its vote, and stay a member`:    func(p *prediction, m []string) { p.facts.set(false, "node %s votes", m[1]) },
 	`node (\S+) would return to service`:                   func(p *prediction, m []string) { p.facts.set(lifecycle.Member, "node %s", m[1]) },
 
 	// Without a prediction, a fact must stay the same.

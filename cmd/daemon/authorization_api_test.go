@@ -207,6 +207,8 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "node.exposure", object: "n2", want: only(auditors)},
 		{name: "node.token", body: `{}`, want: only(asAdmin)},
 		{name: "node.promote", object: "n2", body: `{"signer":true}`, want: only(asAdmin)},
+		{name: "node.demote", object: "n2", body: `{}`, want: expect{"not_a_voter": asAdmin}},
+		{name: "node.demote: the only voter", object: "n1", body: `{}`, want: expect{"last_voter": asAdmin}},
 		{name: "node.quarantine", object: "n2", body: reason, want: only(asAdmin)},
 		{name: "node.quarantine: drain", object: "n2", body: `{"reason":"test","drain":"1h"}`, want: only(asAdmin)},
 		{name: "node.unseal", object: "n2", body: reason, want: only(asAdmin)},

@@ -143,6 +143,7 @@ func (f *liarFixture) cases() []liarCase {
 
 		{line: "node token --replace n3", signs: 1},
 		{line: "node promote n3 --signer", signs: 1},
+		{line: "node demote n2 --yes", signs: 1},
 		{line: "node quarantine n3 --release", signs: 1},
 		{line: "node remove n3 --yes", signs: 1},
 		{line: "node remove n3 --compromised --yes", signs: 1, continues: true},
@@ -324,7 +325,7 @@ func newLiarFixture(t *testing.T) *liarFixture {
 		f.do(t, fmt.Sprintf("cert issue --issuer corp --dns %s.corp.test --out %[1]s.pem --key-out %[1]s.key", file), "cert revoke "+file+".pem --reason certificateHold --yes")
 		f.serials = append(f.serials, fmt.Sprintf("%040x", parseLeaf(t, string(must(os.ReadFile(file+".pem"))(t))).SerialNumber))
 	}
-	f.do(t, "node promote n2 --signer", "node quarantine n3 --reason r", "node quarantine n4 --reason r")
+	f.do(t, "node promote n2", "node quarantine n3 --reason r", "node quarantine n4 --reason r")
 	pollUntil(t, "n2 has its key pairs and certificates", func() bool { return f.view().CACert("corp", 1, f.nodes["n2"]) != nil })
 	seal := &command.ReportSeal{Node: f.nodes["n2"], ID: "0123456789abcdef", Key: "paused", By: "root", SealedAt: f.n1.service.Now()}
 	noError(t, must(f.n1.node.Propose(t.Context(), &command.Command{Body: seal, Header: command.Header{At: seal.SealedAt, Actor: "node:n2", Node: f.n1.id()}}))(t).Err())

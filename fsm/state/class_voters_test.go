@@ -251,3 +251,28 @@ func TestJoinReplacesVoterInOneEntry(t *testing.T) {
 		}
 	}
 }
+
+func TestDemotionRequiresAdminSignature(t *testing.T) {
+	for _, format := range []uint64{command.Format8, command.MaxFormat} {
+		c := newVoterClusterIn(t, format)
+		demote := &command.SetNodeRoles{ID: c.node("node3").ID, Signer: true}
+		signedFor := func(body command.Body) command.Header {
+			return c.SignedCommand(t, ledgertest.Admin, ledgertest.PrincipalKey(ledgertest.Admin), body).Header
+		}
+		unsigned := signedFor(demote)
+		unsigned.Signatures = nil
+		c.expect("by the leader", state.SignatureRequired, c.header(nil), demote)
+		c.expect("in an admin's name", state.SignatureRequired, unsigned, demote)
+		c.expect("signed for a promotion", state.SignatureRequired, signedFor(&command.SetNodeRoles{ID: demote.ID, Voter: true, Signer: true}), demote)
+		c.expect("signed for another node", state.SignatureRequired, signedFor(&command.SetNodeRoles{ID: c.node("node2").ID, Signer: true}), demote)
+		withheld := signedFor(demote)
+		c.expect("signed", state.OK, signedFor(demote), demote)
+		if n := c.node("node3"); n.Voter || !n.Signer || n.Vote != "" || n.Status != lifecycle.Member {
+			t.Errorf("the demoted node is %+v", n)
+		}
+		promote := &command.SetNodeRoles{ID: demote.ID, Voter: true, Signer: true}
+		c.expect("the leader gives the vote back", state.SignatureRequired, c.header(nil), promote)
+		c.expect("an admin gives the vote back", state.OK, signedFor(promote), promote)
+		c.expect("signed before that", state.SignatureRequired, withheld, demote)
+	}
+}

@@ -62,7 +62,7 @@ var withoutBystander = map[string]string{
 	"key.policy.set": aboutKey, "key.activate": aboutKey, "key.suspend": aboutKey, "key.deactivate": aboutKey, "key.revoke": aboutKey, "key.replace": aboutKey,
 	"rotation.rollback": aboutKey, "issuer.set": aboutKey, "issuer.import-crl": aboutKey, "issuer.import-parent-crl": aboutKey,
 	"profile.set": "it revokes no credential", "profile.put": "it revokes no credential", "profile.drop": "it revokes no credential",
-	"node.promote": aboutNode, "node.quarantine": aboutNode, "node.remove": aboutNode,
+	"node.promote": aboutNode, "node.demote": aboutNode, "node.quarantine": aboutNode, "node.remove": aboutNode,
 	"cluster.set":  "it applies to every caller",
 	"idp.add":      "it revokes nothing that was obtained with the provider's tokens",
 	"token.revoke": "Apply rejects a second token with the same secret",

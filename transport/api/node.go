@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/nodetrust"
@@ -20,8 +21,8 @@ func init() {
 	declare(reading[wire.List[wire.Node]]("node.list", wire.PathNodes, "Members and former members, all of them unless a limit is given", (*call).listNodes, paged...).forConsole())
 	declare(reading[wire.Node]("node.show", wire.PathNode, "A node", (*call).showNode))
 	declare(changing("node.token", wire.PathJoinTokens, "Let one node in", (*call).createJoinToken).answers(of[wire.JoinToken]()))
-	declare(changing("node.promote", wire.PathPromote, "Give a node a vote, or let it sign", (*call).promoteNode,
-		effects(func(p *planned, c *command.SetNodeRoles) { nodeEffects(p, p.v.Node(c.ID)) })))
+	declare(changing("node.promote", wire.PathPromote, "Give a node a vote, or let it sign", (*call).promoteNode, effects(nodeRolesEffects)))
+	declare(changing("node.demote", wire.PathDemote, "Take a node's vote away", (*call).demoteNode))
 	declare(changing("node.quarantine", wire.PathQuarantine, "Stop a node from signing, or take that back", (*call).quarantineNode, effects(nodeStatusEffects)))
 	declare(changing("node.unseal", wire.PathUnseal, "Let a node sign again that was sealed on its own machine", (*call).unsealNode,
 		effects(func(p *planned, c *command.LiftSeal) {
@@ -160,7 +161,31 @@ func (c *call) promoteNode(req authority.Request, in *wire.Promote) (any, error)
 	if !in.Voter && !in.Signer {
 		return nil, wire.Errorf(wire.Invalid, "promote to what?").WithHint("--voter, --signer or both")
 	}
+	before := c.Service.View()
 	r, err := c.Service.PromoteNode(c.r.Context(), req, c.name(), in.Voter, in.Signer)
+	if err == nil && in.Voter {
+		c.warnAboutQuorum(&r, before, health.Promote)
+	}
+	return c.operation(requested{subject: c.name()}, r, err)
+}
+
+// demoteNode refuses to leave the voters without a quorum: Raft would adopt the new configuration,
+// fail to commit it, and stop until enough voters return.
+func (c *call) demoteNode(req authority.Request, _ *wire.Demote) (any, error) {
+	var forecast health.Forecast
+	r, err := c.Service.DemoteNode(c.r.Context(), req, c.name(), func(v *state.View, n *lifecycle.Node) error {
+		forecast = c.forecast(v, health.Demote, n)
+		if forecast.LosesQuorum && !req.DryRun {
+			return authority.Refuse(state.NotReady, "bring the missing voters back, or demote them first: chancery status", "nothing was changed: %s", forecast.Warning)
+		}
+		return nil
+	})
+	switch {
+	case forecast.LosesQuorum:
+		r.Warnings = append(r.Warnings, "the command would fail: "+forecast.Warning)
+	case forecast.Warning != "":
+		r.Warnings = append(r.Warnings, forecast.Warning)
+	}
 	return c.operation(requested{subject: c.name()}, r, err)
 }
 
@@ -170,7 +195,11 @@ func (c *call) quarantineNode(req authority.Request, in *wire.Quarantine) (any, 
 		return nil, wire.Errorf(wire.Invalid, "drain the node, or release it?")
 	}
 	if in.Drain != 0 {
+		before := c.Service.View()
 		r, err := c.Service.DrainNode(c.r.Context(), req, c.name(), in.Reason, in.Drain)
+		if err == nil {
+			c.warnAboutQuorum(&r, before, health.DrainAndStop)
+		}
 		return c.operation(a, r, err)
 	}
 	if in.Release {
@@ -183,6 +212,9 @@ func (c *call) quarantineNode(req authority.Request, in *wire.Quarantine) (any, 
 func (c *call) removeNode(req authority.Request, in *wire.RemoveNode) (any, error) {
 	before := c.Service.View()
 	r, err := c.Service.RemoveNode(c.r.Context(), req, authority.RemoveSpec{Node: c.name(), Reason: in.Reason, Lost: in.Lost, Compromised: in.Compromised, Patience: c.hold})
+	if err == nil {
+		c.warnAboutQuorum(&r, before, health.Remove)
+	}
 	out, err := c.operation(requested{subject: c.name(), comment: in.Reason}, r, err)
 	if op, ok := out.(*wire.Operation); ok {
 		lost(op, c.lossOf(before, before.NodeByName(c.name()), nil))
@@ -280,6 +312,15 @@ func nodeEffects(p *planned, n *lifecycle.Node) {
 		return true
 	})
 	p.say("node %s holds %d instances that sign now", n.Name, only)
+}
+
+// nodeRolesEffects describes a promotion or a demotion.
+func nodeRolesEffects(p *planned, c *command.SetNodeRoles) {
+	n := p.v.Node(c.ID)
+	nodeEffects(p, n)
+	if n.Voter && !c.Voter {
+		p.say("node %s would lose its vote, and stay a member", n.Name)
+	}
 }
 
 // maxListedKeys limits the key names in one line of a plan.

@@ -70,6 +70,9 @@ func (c *call) rememberedOperation(v *state.View, op *state.Operation) (*wire.Op
 		if title := titles[l.Kind]; title != "" {
 			w.Verb = title
 		}
+		if l.TookVote() {
+			w.Verb = access.OfRoute("node.demote").Title()
+		}
 	})
 	if err != nil {
 		return nil, err

@@ -407,6 +407,8 @@ func TestOperationsSayWhatWasTyped(t *testing.T) {
 		body any
 		verb string
 	}{
+		{wire.PathPromote, wire.Promote{Voter: true}, "node promote"},
+		{wire.PathDemote, wire.Demote{}, "node demote"},
 		{wire.PathQuarantine, wire.Quarantine{Reason: "disk"}, "node quarantine"},
 		{wire.PathQuarantine, wire.Quarantine{Release: true}, "node release"},
 		{wire.PathRemoveNode, wire.RemoveNode{Lost: true}, "node remove"},

@@ -56,6 +56,9 @@ type Promote struct {
 	Signer bool `json:"signer,omitempty"`
 }
 
+// Demote takes a node's vote away. The node stays a member, and a signer if it is one.
+type Demote struct{}
+
 // Quarantine stops a node from signing. With release, it ends the quarantine.
 type Quarantine struct {
 	Reason  string `json:"reason,omitempty"`

@@ -60,6 +60,7 @@ const (
 	PathNode            = "/v1/nodes/{name}"
 	PathJoinTokens      = "/v1/node-tokens"
 	PathPromote         = "/v1/nodes/{name}/promote"
+	PathDemote          = "/v1/nodes/{name}/demote"
 	PathQuarantine      = "/v1/nodes/{name}/quarantine"
 	PathUnseal          = "/v1/nodes/{name}/unseal"
 	PathAcknowledgeLoss = "/v1/nodes/{name}/acknowledge-journal-loss"

@@ -16,6 +16,7 @@ func init() {
 	register(wire.PathConfirmRecovery, (*builder).confirmRecovery)
 	register(wire.PathJoinTokens, (*builder).createJoinToken)
 	register(wire.PathPromote, (*builder).promote)
+	register(wire.PathDemote, (*builder).demote)
 	register(wire.PathQuarantine, (*builder).releaseNode)
 	register(wire.PathRemoveNode, (*builder).removeNode)
 	register(wire.PathUnseal, (*builder).unseal)
@@ -53,6 +54,10 @@ func (b *builder) createJoinToken() command.Body {
 func (b *builder) promote() command.Body {
 	in, old := request[wire.Promote](b), base[command.NodeBase](b)
 	return &command.SetNodeRoles{ID: b.node(b.name), Voter: old.Voter || in.Voter, Signer: old.Signer || in.Signer}
+}
+
+func (b *builder) demote() command.Body {
+	return &command.SetNodeRoles{ID: b.node(b.name), Signer: base[command.NodeBase](b).Signer}
 }
 
 // releaseNode is the only request to the quarantine route that needs a signature.

@@ -35,6 +35,7 @@ type incident struct {
 	exposure     *wire.NodeExposure
 	certificates map[string][]string // serials by issuer, of the unrevoked certificates that the node issued, and of their successors
 	unlisted     []string            // warnings about the certificates that it lacks
+	planWarnings []string            // of the removal's dry run, such as what it means for the quorum
 	canMark      bool                // the state format can record the compromise
 	hasSources   bool                // the state format records what was derived from the node and from tokens
 }
@@ -64,6 +65,7 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 	}
 	report := in.newReport()
 	if report.Plan {
+		report.Warnings = append(report.Warnings, in.planWarnings...)
 		for _, a := range append(in.containment(), in.cleanup()...) {
 			report.add(a, actionPlanned, nil)
 		}
@@ -75,6 +77,9 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 	}
 	if err := in.checkCallerBundle(); err != nil {
 		return err
+	}
+	if s.Interactive() && !s.Bool("yes") {
+		s.WarnAlways(in.planWarnings)
 	}
 	if err := s.Confirm(in.confirmation(), s.Arg(0)); err != nil {
 		return err
@@ -175,11 +180,15 @@ func (in *incident) checkRemovable() error {
 	if in.node().Status == lifecycle.Removed {
 		return nil
 	}
-	_, err := in.c.RemoveNode(in.s.Ctx, in.node().ID, in.removal(), client.Plan(), client.Patience(cmdutil.LeaderTimeout))
+	plan, err := in.c.RemoveNode(in.s.Ctx, in.node().ID, in.removal(), client.Plan(), client.Patience(cmdutil.LeaderTimeout))
 	if wire.CodeOf(err) == wire.NotFenced { // the quarantine of an earlier run is still taking effect
 		return nil
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	in.planWarnings = plan.Warnings
+	return nil
 }
 
 func (in *incident) confirmation() string {

@@ -58,8 +58,11 @@ func (in *incident) containment() (actions []action) {
 			description += " and its CA from the bundle"
 		}
 		actions = append(actions, action{removeNode, n.Name, description, func() ([]string, error) {
-			_, err := in.c.RemoveNode(in.s.Ctx, n.ID, in.removal())
-			return nil, err
+			op, err := in.c.RemoveNode(in.s.Ctx, n.ID, in.removal())
+			if err != nil {
+				return nil, err
+			}
+			return op.Warnings, nil
 		}})
 	}
 	// This precedes the listing of certificates, which a later successor would escape.

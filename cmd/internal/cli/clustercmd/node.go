@@ -31,6 +31,7 @@ func NewCmdNode() *cmdutil.Command {
 			newCmdNodeWait(),
 			newCmdNodeToken(),
 			newCmdNodePromote(),
+			newCmdNodeDemote(),
 			newCmdNodeQuarantine(),
 			newCmdNodeDrain(),
 			newCmdNodeResume(),
@@ -410,10 +411,45 @@ func newCmdNodePromote() *cmdutil.Command {
 
 func promoteNode(s *cmdutil.Session) error {
 	p := wire.Promote{Voter: s.Bool("voter"), Signer: s.Bool("signer")}
+	declinesVote := s.IsSet("voter") && !p.Voter
 	if !p.Voter && !p.Signer {
-		p = wire.Promote{Voter: true, Signer: true}
+		p = wire.Promote{Voter: !declinesVote, Signer: true}
 	}
-	return operation.Run(s, "", cmdutil.WithName(s, (*client.Client).Promote, p))
+	var warnings []string
+	if declinesVote {
+		warnings = append(warnings, "--voter=false does not take a vote away; to do that, run: chancery node demote "+s.Arg(0))
+	}
+	return operation.RunWithWarnings(s, cmdutil.WithName(s, (*client.Client).Promote, p), warnings)
+}
+
+func newCmdNodeDemote() *cmdutil.Command {
+	return &cmdutil.Command{
+		Name:    "demote",
+		Args:    "NAME",
+		Summary: "take a node's vote away",
+		Description: `
+			The node stays a member, and a signer keeps signing. If the node is the leader, it hands
+			over leadership first. The command fails if the other voters that are running would not
+			be a majority. Use --plan to see which failures the cluster would no longer survive.`,
+		Examples: []string{
+			"chancery node demote n2 --plan",
+			"chancery node demote n2",
+		},
+		Flags: []cmdutil.Flag{
+			cmdutil.YesFlag(),
+		},
+		Complete: []cmdutil.Completer{cmdutil.NodeNames},
+		Mutates:  true,
+		Sentence: "Demoted node {name}",
+		Run:      runNodeDemote,
+	}
+}
+
+func runNodeDemote(s *cmdutil.Session) error {
+	if err := s.Confirm(fmt.Sprintf("This will take the vote of node %s away (preview with --plan)", s.Arg(0)), s.Arg(0)); err != nil {
+		return err
+	}
+	return operation.Run(s, "", cmdutil.WithName(s, (*client.Client).Demote, wire.Demote{}))
 }
 
 func reasonFlag() cmdutil.Flag {

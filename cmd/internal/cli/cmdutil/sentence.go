@@ -30,6 +30,7 @@ var infinitives = map[string]string{
 	"Decrypted":    "decrypt",
 	"Deleted":      "delete",
 	"Delivered":    "deliver",
+	"Demoted":      "demote",
 	"Destroyed":    "destroy",
 	"Drained":      "drain",
 	"Encrypted":    "encrypt",
