@@ -103,7 +103,7 @@ func runPages(t *testing.T, include func(page string) bool) {
 		}
 		name := filepath.Base(path)
 		runbook := filepath.Base(filepath.Dir(path)) == "operations" // see TestRunbooks
-		hasOwnTest := name == readmePage || name == caMigrationPage || name == publishingPage || name == estPage
+		hasOwnTest := name == readmePage || name == caMigrationPage || name == publishingPage || name == estPage || name == independentSitePage
 		if len(steps) == 0 || runbook || hasOwnTest || !include(name) {
 			continue
 		}

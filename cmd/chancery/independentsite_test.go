@@ -1,0 +1,40 @@
+//go:build !clientonly && !windows
+
+package main
+
+import (
+	"cmp"
+	"os"
+	"strings"
+	"testing"
+)
+
+// independentSitePage is run by TestIndependentSite.
+const independentSitePage = "independent-site.md"
+
+// TestIndependentSite runs the guide on two clusters, whose admins share a directory.
+func TestIndependentSite(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("../../docs/guides/" + independentSitePage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps, err := parseSteps(string(text))
+	if err != nil || len(steps) == 0 {
+		t.Fatalf("%d steps: %v", len(steps), err)
+	}
+	dir := t.TempDir()
+	admins := map[string]*pageRun{}
+	for _, host := range []string{"main", "site"} {
+		admins[host] = &pageRun{name: independentSitePage, dir: dir, env: os.Environ()}
+		admins[host].useCluster(startSignedCluster(t, "--nodes", "1"))
+	}
+	parent, site := admins["main"], admins["site"]
+	site.env = append(site.env, "MAIN_DEV="+parent.getenv("DEV"), "MAIN_PUBLIC="+parent.getenv("CHANCERY_PUBLIC"))
+	site.replace = append([]string{"pki.plant.corp.test:7601", strings.TrimPrefix(site.getenv("CHANCERY_PUBLIC"), "http://")}, parent.replace...)
+	parent.startShell(t)
+	site.startShell(t)
+	for _, s := range steps {
+		admins[cmp.Or(s.host, "site")].run(t, s)
+	}
+}
