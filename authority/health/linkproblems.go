@@ -118,7 +118,10 @@ func (p *problems) brokenLinks() {
 			if len(names) > 1 {
 				verb = "are"
 			}
-			message += fmt.Sprintf(": %s %s cut off from the leader %s, and cannot sign", strings.Join(names, ", "), verb, p.View.Node(t.leader).Name)
+			message += fmt.Sprintf(": %s %s cut off from the leader %s", strings.Join(names, ", "), verb, p.View.Node(t.leader).Name)
+		}
+		if slices.ContainsFunc(cut, (*lifecycle.Node).Signs) {
+			message += ", and cannot sign"
 		}
 		if t.witness != nil && slices.ContainsFunc(cut, func(n *lifecycle.Node) bool { return n.ID == p.Self }) {
 			hint += "; until then, " + useNodeHint(t.witness)
@@ -169,7 +172,7 @@ func (p *problems) leaderElsewhere(t Topology) {
 	if t.witness != nil {
 		hint += "; until then, " + useNodeHint(t.witness)
 	}
-	p.add(warning, codeCutOff, p.SelfName, hint, "%s is cut off from %s, and cannot sign", p.SelfName, leader)
+	p.add(warning, codeCutOff, p.SelfName, hint, "%s is cut off from %s", p.SelfName, leader)
 }
 
 // notCounted splits the voters that do not count for the quorum. Nothing is known about those that

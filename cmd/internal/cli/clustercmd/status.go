@@ -87,7 +87,7 @@ func readStatus(s *cmdutil.Session) (*wire.Status, error) {
 	if st, err = cmdutil.Call(s, (*client.Client).Status, client.Consistency(wire.Stale)); err != nil {
 		return nil, err
 	}
-	if _, seen := s.Conn.Seen(); st.Position.Index < seen {
+	if _, seen := s.Conn.Seen(); st.Position.Index < seen && cmdutil.CutOffMessage(st) == "" {
 		st.Problems = append(st.Problems, wire.Problem{Severity: wire.Warning, Code: string(wire.Behind), Subject: st.AnsweredBy,
 			Message: fmt.Sprintf("%s is missing changes: it is at entry %d, and this client has already seen entry %d", st.AnsweredBy, st.Position.Index, seen),
 			Hint:    "start any stopped nodes, which may have those changes"})

@@ -63,9 +63,25 @@ func (s *Session) quorumProblem(ctx context.Context) string {
 			return p.Message
 		}
 	}
-	for _, p := range now.Problems {
-		concernsNode := slices.Contains(strings.Split(p.Subject, ","), now.AnsweredBy)
-		if now.Leader == "" && concernsNode && (p.Code == "link_down" || p.Code == "cut_off") {
+	return CutOffMessage(now)
+}
+
+// CutOffMessage returns the problem that says that the responding node is cut off from a running
+// leader, or "" if there is none.
+func CutOffMessage(st *wire.Status) string {
+	if st.Leader != "" {
+		return ""
+	}
+	var leader string
+	for _, n := range st.Nodes {
+		if n.Leader == n.Node {
+			leader = n.Node
+		}
+	}
+	for _, p := range st.Problems {
+		ends := strings.Split(p.Subject, ",")
+		separates := p.Code == "link_down" && slices.Contains(ends, st.AnsweredBy) && slices.Contains(ends, leader)
+		if separates || p.Code == "cut_off" {
 			return p.Message
 		}
 	}
