@@ -103,6 +103,7 @@ type link struct {
 	flaps        []time.Duration
 
 	firstCall, lastCall time.Duration // requests from the peer since the link went down; 0 = none
+	peerServing         bool          // the last of them showed that the peer was neither starting nor stopping
 }
 
 func newLinks() *links {
@@ -145,7 +146,7 @@ func (l *links) succeeded(id lifecycle.NodeID, began, now time.Duration, peer *N
 	}
 	k.state, k.failures = LinkUp, 0
 	k.began, k.ended, k.trip = began, now, now-began
-	k.firstCall, k.lastCall = 0, 0
+	k.firstCall, k.lastCall, k.peerServing = 0, 0, false
 }
 
 // failed records a request that got no report.
@@ -165,7 +166,7 @@ func (l *links) failed(id lifecycle.NodeID, began, now time.Duration, err error)
 	}
 	if k.failures == 0 || errors.Is(err, ledger.ErrStopped) { // a stopping peer responds, so the link works
 		k.failures, k.since, k.failingFrom = 1, began, began
-		k.firstCall, k.lastCall = 0, 0
+		k.firstCall, k.lastCall, k.peerServing = 0, 0, false
 	} else {
 		k.failures++
 		k.failingFrom = k.began
@@ -173,17 +174,32 @@ func (l *links) failed(id lifecycle.NodeID, began, now time.Duration, err error)
 	k.state, k.began, k.ended = linkState(err), began, now
 }
 
-// called records a request from a peer.
-func (l *links) called(id lifecycle.NodeID, now time.Duration) {
+func (l *links) isServing() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.serving
+}
+
+// called records a request from a peer. See ConfirmReq.Leaderless.
+func (l *links) called(id lifecycle.NodeID, now time.Duration, leaderless bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.serving {
 		l.serving, l.servingSince = true, now
 	}
 	k := l.by[id]
-	if k == nil || k.state == LinkUp {
+	if k == nil {
 		return
 	}
+	if k.state == LinkUp {
+		if leaderless { // perhaps it accepts no connections
+			k.suspectUntil = max(k.suspectUntil, now+2*warmSoon)
+			l.wake()
+		}
+		return
+	}
+	// A peer that is stopping may call too, but it does not let requests time out.
+	k.peerServing = leaderless && k.state == LinkTimeout && k.failures > 1
 	if k.firstCall == 0 || now-k.lastCall > callsKept {
 		k.firstCall = now
 	}
@@ -234,7 +250,8 @@ func (l *links) report(now time.Duration) *NetworkReport {
 			r.RoundTrip, r.Checked = k.trip, now-k.ended
 		} else {
 			r.Checked, r.Confirmed = now-k.failingFrom, k.failures > 1
-			r.Incoming = k.lastCall-k.firstCall > startTime && now-k.lastCall < callsKept
+			started := k.peerServing || k.lastCall-k.firstCall > startTime
+			r.Incoming = started && now-k.lastCall < callsKept
 		}
 		out.Links = append(out.Links, r)
 	}

@@ -94,6 +94,22 @@ func testSurveyRelaysReports(t *testing.T) {
 	}
 }
 
+func TestPeerThatAcceptsNoConnections(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		leader := l.leader()
+		deaf := l.others(leader)[0]
+		time.Sleep(3 * time.Second)
+		for _, m := range l.others(deaf) {
+			l.network.cut(bothPaths, m, deaf)
+		}
+		time.Sleep(14 * time.Second)
+		if k := leader.linkTo(deaf); !k.Confirmed || !k.Incoming {
+			t.Errorf("got %+v, want a link that is down while the peer calls", k)
+		}
+	})
+}
+
 func TestLinksStayLocalBeforeFormat9(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		l := newLab(t)
@@ -139,7 +155,7 @@ func TestStallsAndStartsAreNotLinkFailures(t *testing.T) {
 	if l.report(3 * s).Links[0].Confirmed {
 		t.Error("two concurrent requests confirm a failure")
 	}
-	l.called("other", 3*s)
+	l.called("other", 3*s, false)
 	l.noticePause(3*s, s)
 	l.noticePause(9*s, s)
 	l.failed(peer, 3*s, 9*s, context.DeadlineExceeded)
@@ -147,12 +163,12 @@ func TestStallsAndStartsAreNotLinkFailures(t *testing.T) {
 		t.Errorf("after a pause of this process: %+v", r)
 	}
 	l.failed(peer, 10*s, 10*s, syscall.ECONNREFUSED)
-	l.called(peer, 11*s)
-	l.called(peer, 15*s)
+	l.called(peer, 11*s, false)
+	l.called(peer, 15*s, false)
 	if k := l.report(15 * s).Links[0]; !k.Confirmed || k.Incoming {
 		t.Errorf("a peer that may be starting: %+v", k)
 	}
-	l.called(peer, 22*s)
+	l.called(peer, 22*s, false)
 	if !l.report(22 * s).Links[0].Incoming {
 		t.Error("a peer that keeps calling is not reported")
 	}

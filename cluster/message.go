@@ -34,6 +34,8 @@ type ConfirmReq struct {
 	// From Format 9 on, and only with Term 0.
 	Network bool               `json:"network,omitempty"` // requests Report.Network
 	Relay   []lifecycle.NodeID `json:"relay,omitempty"`   // requests the reports of these nodes
+	// Leaderless is set if the sender has finished starting and has no leader. The receiver then checks its link to the sender.
+	Leaderless bool `json:"leaderless,omitempty"`
 }
 
 // ConfirmResp answers it. Node, Server and Nonce must match the question. A rebuilt node

@@ -252,7 +252,7 @@ func (n *Node) HandleConfirm(ctx context.Context, from lifecycle.NodeID, req Con
 		resp.Mark = n.signMark(*req.SignMark)
 	}
 	if req.Term == 0 {
-		n.links.called(from, n.Elapsed())
+		n.links.called(from, n.Elapsed(), req.Leaderless)
 		if req.Network {
 			resp.Report.Network = n.networkReport()
 		}

@@ -170,7 +170,7 @@ func (n *Node) otherMembers() (members []*lifecycle.Node) {
 	return members
 }
 
-// sharesLinks reports whether all nodes accept ConfirmReq.Network and ConfirmReq.Relay.
+// sharesLinks reports whether all nodes accept the fields of ConfirmReq that are about links.
 func (n *Node) sharesLinks() bool {
 	c := n.View().Cluster()
 	return c != nil && c.Format >= command.Format9
@@ -197,6 +197,7 @@ func (n *Node) askPeer(ctx context.Context, id lifecycle.NodeID, req ConfirmReq)
 	}
 	defer n.peers.asked(id)
 	req.Nonce, req.Leader = rand.Text(), n.ID
+	req.Leaderless = n.Leadership().Leader == "" && n.links.isServing() && n.sharesLinks()
 	resp, err := n.Peers.Confirm(ctx, id, req)
 	if err != nil && ctx.Err() == nil { // the connection may belong to an earlier process
 		resp, err = n.Peers.Confirm(ctx, id, req)

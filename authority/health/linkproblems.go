@@ -138,7 +138,7 @@ func (p *problems) failsOneWay(t Topology, from, to lifecycle.NodeID) bool {
 }
 
 func useNodeHint(n *lifecycle.Node) string {
-	return fmt.Sprintf("use %s, which has the leader: --addr %s", n.Name, n.Addrs.API)
+	return fmt.Sprintf("use %s: --addr %s", n.Name, n.Addrs.API)
 }
 
 // flappingLinks reports links that work now, but have failed repeatedly.
