@@ -79,9 +79,8 @@ func (p *problems) regionsHoldingQuorum(regions []string) {
 			uncertain = append(uncertain, region)
 			continue
 		}
-		local := healthy.in(region)
-		p.add(warning, codeRegionHoldsQuorum, region, p.spreadVotersHint(local, regions),
-			"%s has %d of %d voters, so losing that region would cost the quorum", region, len(local), len(healthy))
+		p.add(warning, codeRegionHoldsQuorum, region, p.spreadVotersHint(healthy, region, regions),
+			"%s has %d of %d voters, so losing that region would cost the quorum", region, len(healthy.in(region)), len(healthy))
 	}
 	if len(uncertain) > 0 {
 		p.add(warning, codeRegionHoldsQuorum, "", "set region in chancery.toml on "+shortList(healthy.in("").names())+", and restart one node at a time",
@@ -95,23 +94,25 @@ func (p *problems) regionsHoldingQuorum(regions []string) {
 	}
 }
 
-// spreadVotersHint returns how to make the quorum independent of the region of the voters in local.
-func (p *problems) spreadVotersHint(local voterSet, regions []string) string {
+// spreadVotersHint returns how to make the quorum of a healthy set less dependent on a region.
+func (p *problems) spreadVotersHint(healthy voterSet, region string, regions []string) string {
 	const guide = "docs/operations/regions.md#place-the-voters"
 	if len(regions) == 2 {
 		return "with two regions that is inevitable, so a third region is needed: add a voter there with chancery node token --voter, and see " + guide
 	}
-	region := local[0].node.Region
-	add := "add a voter in another region: chancery node token --voter"
-	for _, n := range slices.Backward(p.Members()) {
-		if !n.Voter && n.Status == lifecycle.Member && !mayBeIn(n.Region, region) {
-			add = "give a vote to another region: chancery node promote " + n.Name + " --voter --plan"
-		}
+	hint := "add a voter in another region: chancery node token --voter"
+	candidates := slices.DeleteFunc(p.Members(), func(n *lifecycle.Node) bool {
+		return n.Voter || n.Status != lifecycle.Member || mayBeIn(n.Region, region) || p.Outages[n.ID] == Unreachable
+	})
+	if len(candidates) > 0 {
+		best := slices.MinFunc(candidates, func(a, b *lifecycle.Node) int { return len(healthy.in(a.Region)) - len(healthy.in(b.Region)) })
+		hint = "give a vote to another region: chancery node promote " + best.Name + " --voter --plan"
 	}
-	if len(local) > 1 {
-		add += "; or take one from " + region + ": chancery node demote " + local[len(local)-1].node.Name + " --plan"
+	elsewhere := voter{&lifecycle.Node{Region: "not " + region}, true}
+	if local := healthy.in(region); len(local) > 1 && append(slices.Clone(healthy), elsewhere).afterLossOf(region) == QuorumLost {
+		hint += ", and then take one from " + region + ": chancery node demote " + local[len(local)-1].node.Name + " --plan"
 	}
-	return add + "; see " + guide
+	return hint + " (see " + guide + ")"
 }
 
 // LeaderRegionWarnings returns a warning, with its hint, for each of the preferred regions that has no

@@ -16,10 +16,10 @@ import (
 
 // modelNode is a node as the brute-force judge sees it.
 type modelNode struct {
-	region    string
-	voter     bool
-	down      bool
-	probation bool
+	region string
+	voter  bool
+	down   bool
+	idle   bool // it responds, but does not help to commit
 }
 
 type model []modelNode
@@ -32,7 +32,7 @@ func (m model) hasQuorum(fails func(i int) bool) bool {
 			continue
 		}
 		voters++
-		if !n.down && !n.probation && !fails(i) {
+		if !n.down && !n.idle && !fails(i) {
 			working++
 		}
 	}
@@ -112,8 +112,14 @@ func (m model) status(t *testing.T) (health.Status, []lifecycle.NodeID) {
 			continue
 		}
 		h := running
-		if n.probation {
+		switch {
+		case !n.idle:
+		case i%3 == 0:
 			h.Probation = "its disk is old"
+		case i%3 == 1 && n.voter:
+			h.State = "nonvoter" // Raft has not given it its vote yet
+		default:
+			h.Storage.Lost = &health.LostEntries{}
 		}
 		if !n.voter { // as the daemon reports it
 			h.State = "nonvoter"
@@ -128,7 +134,7 @@ func randomModel(r *rand.Rand) model {
 	regions := []string{"ap", "eu", "us", "sa", ""}[r.IntN(2):]
 	m := make(model, 1+r.IntN(8))
 	for i := range m {
-		m[i] = modelNode{region: regions[r.IntN(len(regions))], voter: r.IntN(6) > 0, down: r.IntN(9) == 0, probation: r.IntN(20) == 0}
+		m[i] = modelNode{region: regions[r.IntN(len(regions))], voter: r.IntN(6) > 0, down: r.IntN(9) == 0, idle: r.IntN(20) == 0}
 	}
 	m[0].voter, m[0].down = true, false // the node that responds
 	return m
@@ -175,7 +181,7 @@ func TestSurvivalAgreesWithBruteForce(t *testing.T) {
 func (m model) expectedWarning(change health.VoterChange, i int) string {
 	after, healthy := slices.Clone(m), slices.Clone(m)
 	for j := range healthy {
-		healthy[j].down, healthy[j].probation = false, false
+		healthy[j].down, healthy[j].idle = false, false
 	}
 	if change == health.DrainAndStop {
 		after[i].down = true
@@ -220,8 +226,10 @@ func TestRegionNotices(t *testing.T) {
 	}{
 		{"spread evenly", votersIn("us", "us", "eu", "eu", "ap"), nil},
 		{"a majority in one of three", votersIn("us", "us", "us", "eu", "ap"),
-			[]string{"us has 3 of 5 voters, so losing that region would cost the quorum: add a voter in another region: chancery node token --voter; or take one from us: chancery node demote node3 --plan"}},
+			[]string{"us has 3 of 5 voters, so losing that region would cost the quorum: add a voter in another region: chancery node token --voter, and then take one from us: chancery node demote node3 --plan"}},
 		{"a replica could vote", append(votersIn("us", "us", "eu"), modelNode{region: "ap"}), []string{"chancery node promote node4 --voter --plan"}},
+		{"the replica is down", append(votersIn("us", "us", "eu"), modelNode{region: "ap", down: true}), []string{"add a voter in another region"}},
+		{"one more voter is enough", votersIn("us", "us", "eu", "ap"), []string{"chancery node token --voter (see "}},
 		{"two equal regions", votersIn("us", "us", "eu", "eu"), []string{"eu has 2 of 4 voters", "us has 2 of 4 voters"}},
 		{"a voter without a region", votersIn("us", "eu", ""), []string{"losing eu or us may cost the quorum, because no region is set for node3"}},
 		{"a region is down", votersIn("us", "us", "eu", "eu", "ap").without(2, 3), []string{"without node3, node4, losing ap or us would cost the quorum"}},
