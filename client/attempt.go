@@ -64,6 +64,11 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(limit, func() { cancel(errSlow) })
 	done := func() { timer.Stop(); cancel(nil) }
+	if len(t.others) > 1 {
+		var stop func() bool
+		ctx, stop = t.skipIfUnreachable(ctx, base, cancel)
+		defer stop()
+	}
 
 	if t.slowDials[base] >= quickDials {
 		ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
@@ -73,7 +78,10 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 	var sent atomic.Bool
 	var connected time.Time
 	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn:      func(httptrace.GotConnInfo) { connected = time.Now() },
+		GotConn: func(httptrace.GotConnInfo) {
+			connected = time.Now()
+			signalConnected(ctx)
+		},
 		WroteHeaders: func() { sent.Store(true) },
 	})
 	req, asked, err := t.request(traced, base, bearer)
@@ -142,7 +150,10 @@ func (t *attempts) logSuccess(ctx context.Context, base string, h http.Header, t
 // otherwise another node may answer.
 func (t *attempts) unanswered(ctx context.Context, err error) result {
 	cause := context.Cause(ctx)
+	skip, skipped := errors.AsType[*skipError](cause)
 	switch {
+	case skipped:
+		return result{err: skip, retry: true}
 	case errors.Is(cause, errSlow) && t.call.deadline > 0:
 		return result{err: ErrLate, retry: true, answered: true}
 	case errors.Is(cause, errSlow):

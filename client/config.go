@@ -163,6 +163,8 @@ type Client struct {
 	refresh *refresh          // the latest one, or nil
 	widened bool              // nodes includes the learned members
 	detours map[string]detour // by path
+
+	referrers map[string]string // by base URL, the node that last pointed to it
 }
 
 // New makes a client. It reads the files that cfg names, and opens no connection.

@@ -45,25 +45,31 @@ func (p *connectionPool) CloseIdleConnections() { p.current.Load().CloseIdleConn
 // reset makes later requests use new connections, even if the old ones are busy now.
 func (p *connectionPool) reset() { p.current.Swap(p.current.Load().Clone()).CloseIdleConnections() }
 
-// dialTLS connects to a node and verifies it. If the client reaches the cluster through a load
-// balancer and cannot connect to a member directly, it uses a tunnel through that balancer.
+// dialTLS connects to a node and verifies it. If the client cannot connect to a member directly, it uses
+// a tunnel through its load balancer, or else through the node that pointed to the member.
 func (c *Client) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
 	gateway := c.gateway.Load()
 	if gateway == nil || c.view.Load().isMember(hostOf(*gateway)) || c.isConfigured(addr) {
-		return c.dialMember(ctx, network, addr, dialTimeout)
+		return c.dialReferred(ctx, network, addr, maxTunnelHops)
 	}
-	conn, directErr := c.dialMember(ctx, network, addr, directTimeout)
+	if via := c.referrer(addr); via != "" && via != *gateway { // the balancer may lead to a node that cannot reach addr
+		return c.dialReferred(ctx, network, addr, maxTunnelHops)
+	}
+	conn, directErr := c.dialMember(ctx, c.cfg.Dial, network, addr, directTimeout)
 	if directErr == nil {
 		return conn, nil
 	}
-	tunnel, err := c.openTunnel(ctx, *gateway, addr)
+	tunnel, err := c.dialAs(ctx, c.cfg.Dial, network, hostOf(*gateway), hostOf(*gateway), dialTimeout)
+	if err == nil {
+		tunnel, err = c.openTunnel(ctx, tunnel, *gateway, addr)
+	}
 	if err == nil {
 		// With the balancer's name, the member presents the same kind of certificate as the gateway did.
 		return c.handshake(ctx, tunnel, hostOf(*gateway))
 	}
 	c.log.DebugContext(ctx, "cannot open a tunnel", "via", *gateway, "to", addr, "err", err)
 	if errors.Is(directErr, context.DeadlineExceeded) { // the node may only be far away
-		return c.dialMember(ctx, network, addr, dialTimeout)
+		return c.dialMember(ctx, c.cfg.Dial, network, addr, dialTimeout)
 	}
 	return nil, directErr
 }
@@ -73,17 +79,18 @@ func (c *Client) isConfigured(addr string) bool {
 }
 
 // dialAs connects to addr, and verifies the server as if it were at the address name.
-func (c *Client) dialAs(ctx context.Context, network, addr, name string, timeout time.Duration) (net.Conn, error) {
+func (c *Client) dialAs(ctx context.Context, dial dialFunc, network, addr, name string, timeout time.Duration) (net.Conn, error) {
 	dialing := ctx
 	if timeout < dialTimeout { // otherwise the dialer's own timeout applies
 		var cancel context.CancelFunc
 		dialing, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	raw, err := c.cfg.Dial(dialing, network, addr)
+	raw, err := dial(dialing, network, addr)
 	if err != nil {
 		return nil, err
 	}
+	signalConnected(ctx)
 	return c.handshake(ctx, raw, name)
 }
 
@@ -111,9 +118,16 @@ func (c *Client) handshake(ctx context.Context, raw net.Conn, addr string) (net.
 	return conn, nil
 }
 
-// openTunnel returns a byte stream to a member's API port, through the node at gateway.
-func (c *Client) openTunnel(ctx context.Context, gateway, addr string) (_ net.Conn, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, gateway+wire.PathTunnel+"?"+wire.QueryTo+"="+url.QueryEscape(addr), nil)
+// openTunnel returns a byte stream to a member's API port, over conn, which leads to the node at gateway.
+// It closes conn if it fails.
+func (c *Client) openTunnel(ctx context.Context, conn net.Conn, gateway, addr string) (_ net.Conn, err error) {
+	defer func() {
+		if err != nil {
+			_ = conn.Close() // err matters more
+		}
+	}()
+	// The trace in ctx would count this request as the caller's, whose outcome would then seem unknown.
+	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, gateway+wire.PathTunnel+"?"+wire.QueryTo+"="+url.QueryEscape(addr), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -124,15 +138,6 @@ func (c *Client) openTunnel(ctx context.Context, gateway, addr string) (_ net.Co
 		return nil, err
 	}
 	bearer.setHeaders(req.Header)
-	conn, err := c.dialAs(ctx, "tcp", hostOf(gateway), hostOf(gateway), dialTimeout)
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if err != nil {
-			_ = conn.Close() // err matters more
-		}
-	}()
 	if err := conn.SetDeadline(time.Now().Add(dialTimeout)); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 	"time"
@@ -14,15 +15,15 @@ const (
 	maxSigners = 16 // in one wire.HeaderSigners
 )
 
-// detour is the node that signed a request after the node behind a load balancer could not.
+// detour is the node that served a request after the preferred nodes could not.
 type detour struct {
 	base    string
 	expires time.Time
 }
 
-// signersOf returns the base URLs in wire.HeaderSigners.
+// signersOf returns the base URLs of the nodes that a refusal recommends instead.
 func signersOf(h http.Header) (out []string) {
-	for addr := range strings.SplitSeq(h.Get(wire.HeaderSigners), ",") {
+	for addr := range strings.SplitSeq(cmp.Or(h.Get(wire.HeaderSigners), h.Get(wire.HeaderConnected)), ",") {
 		if base, err := baseURL("https://" + addr); err == nil && len(out) < maxSigners {
 			out = append(out, base)
 		}

@@ -104,18 +104,14 @@ func (t *attempts) round(ctx context.Context) (last result, failed []result) {
 	bases = t.withoutSilent(bases)
 	preferred := bases[0]
 	for i, planned := 0, len(bases); i < len(bases); i++ {
-		switch {
-		case cl.stays:
-			last = t.tryUntilAdmitted(ctx, bases[i])
-		case t.load == nil:
-			last = t.try(ctx, bases[i])
-		case i < planned && !detour:
-			last = t.trySigner(ctx, bases[i:planned])
-		default:
-			last = t.trySigner(ctx, bases[i:i+1])
+		candidates := bases[i:]
+		if i < planned {
+			candidates = bases[i:planned]
 		}
+		var skipped bool
+		last, skipped = t.tryFirstReachable(ctx, candidates, i < planned && !detour)
 		if last.err == nil {
-			if i > 0 || bases[i] == preferred {
+			if i > 0 || skipped || bases[i] == preferred {
 				c.prefer(bases[i], last.base)
 			}
 			if i >= planned {
@@ -130,10 +126,39 @@ func (t *attempts) round(ctx context.Context) (last result, failed []result) {
 			c.setDetour(cl.path, "")
 		}
 		if i < planned && cl.pinned == "" {
+			for _, other := range last.signers {
+				c.setReferrer(other, bases[i])
+			}
 			bases = appendNew(bases, last.signers...)
 		}
 	}
 	return last, failed
+}
+
+// tryFirstReachable tries the first of bases, or with spread the least loaded signer. If that node accepts
+// no connection, it skips to one that does. It moves the node that it has tried to the front.
+func (t *attempts) tryFirstReachable(ctx context.Context, bases []string, spread bool) (r result, skipped bool) {
+	if t.call.stays {
+		return t.tryUntilAdmitted(ctx, bases[0]), false
+	}
+	try := func(bases []string) result {
+		if t.load == nil {
+			return t.try(ctx, bases[0])
+		}
+		return t.trySigner(ctx, bases)
+	}
+	t.others = slices.Clone(bases)
+	if spread {
+		r = try(bases)
+	} else {
+		r = try(bases[:1])
+	}
+	skip, skipped := errors.AsType[*skipError](r.err)
+	if !skipped {
+		return r, false
+	}
+	moveToFront(bases, skip.next)
+	return try(bases[:1]), true
 }
 
 // applyDefaults applies the defaults of the configuration to a read.
@@ -235,6 +260,8 @@ type attempts struct {
 	behind    bool                 // a node has not reached the client's position
 	silent    map[string]time.Time // when a node gave no answer in time
 	slowDials map[string]int       // by base URL, the attempts that timed out while connecting
+	followed  map[referral]bool
+	others    []string // the nodes to which the next attempt may skip, and its own
 	last      error
 	refused   error // the last error that a node answered; it says more than a connection error
 	uncertain bool  // an attempt without an answer may have been carried out
@@ -254,14 +281,15 @@ type result struct {
 	after    time.Duration // how long the node asked to wait
 	base     string        // the node that answered, perhaps after a redirect
 	stream   io.ReadCloser // for raw calls
-	signers  []string      // base URLs of nodes that can sign instead
+	signers  []string      // base URLs of nodes that can serve the request instead
 }
 
 // try asks one node, and the leader if the node redirects to it.
 func (t *attempts) try(ctx context.Context, base string) result {
 	r, to := t.attempt(ctx, base)
+	t.others = nil // no other node can replace the leader, and a round skips once for each turn
 	if to != "" {
-		if t.isSilent(to) {
+		if !t.follows(referral{base, to}) {
 			r = result{err: wire.Errorf(wire.NotLeader, "redirected to %s, which does not answer: the leader is changing", to), retry: true}
 		} else if r, to = t.attempt(ctx, to); to != "" {
 			r = result{err: wire.Errorf(wire.NotLeader, "redirected twice: the leader is changing"), retry: true}

@@ -32,16 +32,15 @@ const rootOnlyProtocol = "chancery-root"
 //
 // With tls_issuer it asks for no other name. The cluster reserves only tls_names for its nodes, so a
 // tenant may have a certificate for a member's own host name.
-func (c *Client) dialMember(ctx context.Context, network, addr string, timeout time.Duration) (net.Conn, error) {
+func (c *Client) dialMember(ctx context.Context, dial dialFunc, network, addr string, timeout time.Duration) (net.Conn, error) {
 	rootOnly, configured := c.view.Load().rootOnly, c.isConfigured(addr)
 	if !rootOnly || configured || !c.namesReserved.Load() {
-		conn, err := c.dialAs(ctx, network, addr, addr, timeout)
+		conn, err := c.dialAs(ctx, dial, network, addr, addr, timeout)
 		if server, ok := conn.(*tls.Conn); ok && rootOnly && configured &&
 			strings.HasPrefix(server.ConnectionState().PeerCertificates[0].Subject.CommonName, lifecycle.NodeTLSSubjectPrefix) {
 			c.namesReserved.Store(true)
 		}
-		rejected := errors.Is(err, errUntrustedCertificate) || errors.Is(err, errOutsideValidity)
-		if !rootOnly || !rejected || slices.Contains(c.configured, "https://"+addr) {
+		if !rootOnly || !isRejectedCertificate(err) || slices.Contains(c.configured, "https://"+addr) {
 			return conn, err
 		}
 	}
@@ -49,7 +48,7 @@ func (c *Client) dialMember(ctx context.Context, network, addr string, timeout t
 	if gateway := c.gateway.Load(); gateway != nil {
 		name = *gateway
 	}
-	return c.dialAs(ctx, network, addr, hostOf(name), timeout)
+	return c.dialAs(ctx, dial, network, addr, hostOf(name), timeout)
 }
 
 // statusTrust has the node CAs with which a root-only client verifies status responses.

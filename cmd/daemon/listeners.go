@@ -46,6 +46,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	d.traffic = &trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers, impaired: d.impaired}
 	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, TestTokens: d.testTokenCollector(), Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
 		ForwardTransport: peers,
+		Connected:        newConnectedNodes(d.node.NodeID(), d.node.View, peers).addrs,
 		ReadUnregistered: d.readUnregistered,
 		HoldFormat:       d.config.HoldFormat,
 		PublicURL:        d.publicURL(), TLSHosts: d.config.TLS.Hosts, Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.node.WriteSnapshot, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify, IsNode: d.isMember,

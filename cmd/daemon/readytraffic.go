@@ -133,22 +133,22 @@ func (c *trafficCheck) passes(n *lifecycle.Node) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), trafficProbeTimeout)
 	defer cancel()
 	ready := make(chan bool, 1)
-	go func() { ready <- c.probe(ctx, n, "") == http.StatusOK }()
+	go func() { ready <- probeReady(ctx, c.peers, n, "") == http.StatusOK }()
 	const forSign = "?for=" + transport.ReadyForSign
-	status := c.probe(ctx, n, forSign+"&for="+transport.ReadyForHealthy)
+	status := probeReady(ctx, c.peers, n, forSign+"&for="+transport.ReadyForHealthy)
 	if status == http.StatusBadRequest { // an older release, which steps back only for its signing limits
-		status = c.probe(ctx, n, forSign)
+		status = probeReady(ctx, c.peers, n, forSign)
 	}
 	return <-ready && status == http.StatusOK
 }
 
-// probe returns the status of n's response, or 0 if there is none.
-func (c *trafficCheck) probe(ctx context.Context, n *lifecycle.Node, query string) int {
+// probeReady returns the status of n's response, or 0 if there is none.
+func probeReady(ctx context.Context, peers http.RoundTripper, n *lifecycle.Node, query string) int {
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, "https://"+n.Addrs.API+wire.PathReady+query, nil)
 	if err != nil {
 		return 0
 	}
-	resp, err := c.peers.RoundTrip(req)
+	resp, err := peers.RoundTrip(req)
 	if err != nil {
 		return 0
 	}

@@ -3,8 +3,12 @@
 package failover
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -121,6 +125,61 @@ func TestLoadBalancer(t *testing.T) {
 	c.eventually("n4 is ready", func() error {
 		_, err := run(c.command("", "curl", "-sSf", "http://"+ip(4)+":7601/readyz?for=traffic"))
 		return err
+	})
+}
+
+// manualConfig returns the manual's HAProxy example, with the addresses of the test's nodes.
+func (c *cluster) manualConfig() string {
+	page, err := os.ReadFile("../../docs/operations/network.md")
+	if err != nil {
+		c.Fatal(err)
+	}
+	_, config, _ := strings.Cut(string(page), "```haproxy\n")
+	config, _, _ = strings.Cut(config, "```")
+	addresses := strings.NewReplacer("bind :", "bind 127.0.0.1:", "mode tcp", "mode tcp\n    balance roundrobin", "n1.example.com", ip(1), "n2.example.com", ip(2), "n3.example.com", ip(3))
+	return "global\n maxconn 200\n nbthread 1\n" + addresses.Replace(config)
+}
+
+// TestManualsLoadBalancer runs the manual's example with a node that cannot sign, and without a quorum.
+func TestManualsLoadBalancer(t *testing.T) {
+	c := newCluster(t)
+	c.initialize()
+	c.join(2, "--voter", "--signer")
+	c.join(3, "--voter", "--signer")
+	c.write("haproxy.cfg", c.manualConfig())
+	c.background("haproxy", c.command("", "haproxy", "-db", "-f", "haproxy.cfg"))
+	const api, public = "https://127.0.0.1:7600/livez", "http://127.0.0.1:7601/livez"
+	leadsTo := func(url string, want ...string) error {
+		reached := map[string]bool{}
+		for range 6 {
+			out, err := run(c.command("", "curl", "-sSfk", "--max-time", "2", url))
+			var health wire.Health
+			if err := cmp.Or(err, json.Unmarshal([]byte(out), &health)); err != nil {
+				return err
+			}
+			reached[health.Node] = true
+		}
+		got := slices.Sorted(maps.Keys(reached))
+		return failIf(!slices.Equal(got, want), fmt.Sprintf("%s leads to %v", url, got))
+	}
+	c.eventually("all nodes are in the pools", func() error {
+		return cmp.Or(leadsTo(api, "n1", "n2", "n3"), leadsTo(public, "n1", "n2", "n3"))
+	})
+
+	c.admin("node", "drain", "n3")
+	c.eventually("a node that cannot sign leaves the API's pool", func() error {
+		return cmp.Or(leadsTo(api, "n1", "n2"), leadsTo(public, "n1", "n2", "n3"))
+	})
+
+	c.stop[1]()
+	c.stop[2]()
+	c.eventually("n3 notices that the quorum is lost", func() error {
+		_, err := run(c.command("", "curl", "-sSf", "http://"+ip(3)+":7601/readyz?for=fresh"))
+		return failIf(err == nil, "it is still fresh")
+	})
+	c.eventually("the fallback pools serve without a quorum", func() error {
+		return cmp.Or(failIf(!strings.Contains(c.read("haproxy.log"), "'chancery-public' has no server available"), "the main pool is not empty"),
+			leadsTo(api, "n3"), leadsTo(public, "n3"))
 	})
 }
 

@@ -55,6 +55,10 @@ type Config struct {
 	// cluster's CA and without a client certificate. nil = callers are told which node to
 	// ask.
 	ForwardTransport http.RoundTripper
+
+	// Connected returns the API addresses of other nodes that are in contact with a quorum. It does not block. nil = none are known.
+	Connected func() []string
+
 	// PublicURL is the base of published links if the cluster settings name none; "" = https
 	// and this node's public address.
 	PublicURL string

@@ -13,7 +13,7 @@ import (
 )
 
 func init() {
-	declare(reading[wire.AuditCheck]("audit.check", wire.PathAuditCheck, "Walk along this node's audit chain", (*call).checkAudit))
+	declare(reading[wire.AuditCheck]("audit.check", wire.PathAuditCheck, "Walk along this node's audit chain", (*call).checkAudit).aboutThisNode())
 	declare(changing("audit.acknowledge", wire.PathAcknowledgeLoss, "Acknowledge that a node lost audit records", (*call).acknowledgeJournalLoss))
 }
 

@@ -259,6 +259,9 @@ func (c *call) openState() (err error) {
 		if err != nil {
 			return err
 		}
+		if c.cannotCatchUp(f) {
+			return ledger.ErrBehind
+		}
 		c.snap, err = c.reader.Read(c.r.Context(), f)
 		if errors.Is(err, ledger.ErrStale) && c.route.anyAge && len(c.r.Header[wire.HeaderConsistency]) == 0 {
 			f.Level = ledger.Stale // the answer is marked as stale
@@ -272,6 +275,9 @@ func (c *call) openState() (err error) {
 		f, err := transport.ParseFreshness(c.r.Header, true)
 		if err != nil {
 			return err
+		}
+		if c.cannotCatchUp(f) {
+			return ledger.ErrBehind
 		}
 		if c.snap.View = c.Service.View(); f.MinIndex > c.snap.Position().Index || f.MinEpoch != 0 {
 			f.Level = ledger.Stale // the signer checks the freshness itself
@@ -469,7 +475,10 @@ func (c *call) fail(err error) {
 	if e.Code == wire.Internal {
 		c.Logger.Error("answer a request", "route", c.route.name, "request_id", c.requestID, "err", userinput.Redact(err.Error()))
 	}
-	if e.Code == wire.NotLeader && c.route.level == authority.Fenced && c.leader() == nil {
+	if connected := c.connectedNodes(e.Code); connected != "" {
+		c.w.Header().Set(wire.HeaderConnected, connected)
+		e.Hint = "use a node that reaches the leader: --addr " + connected
+	} else if e.Code == wire.NotLeader && c.route.level == authority.Fenced && c.leader() == nil {
 		c.withoutLeader(e)
 	}
 	p := c.Service.View().Position()

@@ -10,7 +10,7 @@ import (
 
 func init() {
 	declare(reading[wire.List[wire.AuditRecord]]("audit.denials", wire.PathDenials, "List the requests that this node denied, newest first; an empty page can have a next one", (*call).listDenials,
-		with(paged, wire.QueryActor)...).forConsole())
+		with(paged, wire.QueryActor)...).forConsole().aboutThisNode())
 }
 
 // journalMarkers are the kinds of records that describe the journal, not a request.

@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -54,6 +55,30 @@ func (c *call) leader() *lifecycle.Node {
 		return nil
 	}
 	return n
+}
+
+// cannotCatchUp reports whether the caller has seen a later position than this node, which has been
+// without a leader for too long to expect one. Waiting would only keep the caller from other nodes.
+func (c *call) cannotCatchUp(f ledger.Freshness) bool {
+	l, at := c.Service.Ledger(), c.Service.View().Position()
+	sameEpoch := f.MinEpoch == 0 || f.MinEpoch == at.Epoch
+	if f.MinIndex <= at.Index || !sameEpoch || l.Leadership().Leader != "" {
+		return false
+	}
+	_, err := l.Read(c.r.Context(), ledger.Freshness{Level: ledger.Bounded}) // does not wait
+	return errors.Is(err, ledger.ErrStale)
+}
+
+// connectedNodes returns the value of wire.HeaderConnected for a refusal, or "". Unlike a relay, a
+// referral works for every credential, and leaves no doubt whether a change was carried out.
+func (c *call) connectedNodes(code wire.Code) string {
+	leaderless := c.Service.Ledger().Leadership().Leader == ""
+	cutOff := code == wire.NotLeader || code == wire.IsStale || (code == wire.Behind && leaderless)
+	elsewhere := c.route.kind == change || (c.route.kind == read && !c.route.local)
+	if !cutOff || !elsewhere || c.Connected == nil || len(c.r.Header[headerForwarded]) > 0 {
+		return ""
+	}
+	return strings.Join(c.Connected(), ",")
 }
 
 func (c *call) redirect(leader *lifecycle.Node) error {

@@ -98,6 +98,34 @@ func TestNoLeader(t *testing.T) {
 	refused(t, n.ask("", "POST", wire.PathChallenge, wire.ChallengeRequest{Principal: "admin"}), wire.NotLeader)
 }
 
+func TestCutOffNodeListsConnectedNodes(t *testing.T) {
+	const connected = "n3.test:7600"
+	leader := start(t)
+	l := ledgertest.New(t, ledgertest.WithClock(leader.clock), ledgertest.WithState(leader.ledger.Rows()), ledgertest.WithNode(ledgertest.NodeID("node2")))
+	n := serve(t, l, func(c *Config) { c.Connected = func() []string { return []string{connected} } })
+	l.NoLeader()
+	l.SetStale(true)
+	for _, c := range []struct {
+		method, path string
+		body         any
+		header       []string
+		code         wire.Code
+		want         string
+	}{
+		{"POST", wire.PathKeys, createCI, nil, wire.NotLeader, connected},
+		{"GET", wire.PathKeys, nil, nil, wire.IsStale, connected},
+		{"GET", wire.PathKeys, nil, []string{wire.HeaderMinIndex, "100000"}, wire.Behind, connected},
+		{"GET", wire.PathAudit, nil, nil, wire.IsStale, ""}, // another node has another journal
+		{"POST", signCIPath, signHello, []string{wire.HeaderMinIndex, "100000"}, wire.Behind, ""},
+	} {
+		r := n.ask("admin", c.method, c.path, c.body, c.header...)
+		_ = refused(t, r, c.code)
+		if got := r.header.Get(wire.HeaderConnected); got != c.want {
+			t.Errorf("%s %s: %s = %q, want %q", c.method, c.path, wire.HeaderConnected, got, c.want)
+		}
+	}
+}
+
 func TestReplay(t *testing.T) {
 	n := start(t)
 	id := newID()

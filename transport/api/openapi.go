@@ -189,7 +189,7 @@ func (d *describer) answer(r *route) object {
 	}
 	with := object{}
 	for name := range headers {
-		if name != "Retry-After" && name != wire.HeaderSigners && name != "WWW-Authenticate" {
+		if name != "Retry-After" && name != wire.HeaderSigners && name != wire.HeaderConnected && name != "WWW-Authenticate" {
 			with[name] = reference("headers", name)
 		}
 	}
@@ -277,7 +277,8 @@ var headers = func() object {
 		wire.HeaderRequestID: {"type": "string", "format": "uuid"},
 		wire.HeaderReplayed:  {"type": "string", "enum": []string{"true"}, "description": "the outcome of an earlier request with the same id"},
 		wire.HeaderMembers:   {"type": "string", "description": "changes when the members' addresses or CAs change"},
-		wire.HeaderSigners:   {"type": "string", "description": "with instance_not_here: the API addresses of nodes that can sign, separated by commas"},
+		wire.HeaderSigners:   {"type": "string", "description": "with instance_not_here or keystore_unavailable: the API addresses of nodes that can sign, separated by commas"},
+		wire.HeaderConnected: {"type": "string", "description": "from a node that is cut off from the leader: the API addresses of nodes that are not, separated by commas"},
 		"ETag":               {"type": "string", "description": "the revision, for If-Match"},
 		"Retry-After":        {"type": "integer", "description": "seconds"},
 		"WWW-Authenticate":   {"type": "string"},

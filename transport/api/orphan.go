@@ -29,7 +29,7 @@ const removalHold = 20 * time.Second
 
 func init() {
 	declare(reading[wire.List[wire.Orphan]]("node.orphans", wire.PathOrphans, "Key pairs in this node's key store that nothing needs", (*call).listOrphans).servesStale().
-		omits("key pairs", access.KeyRead))
+		omits("key pairs", access.KeyRead).aboutThisNode())
 	declare(posting("node.remove-orphan", wire.PathRemoveOrphan, "Destroy one of them, by its whole id", (*call).removeOrphan).ofKind(sign, wire.MaxLoginBytes).answers(of[wire.RemovedOrphan]()))
 }
 

@@ -40,6 +40,7 @@ type route struct {
 	expired bool              // accepts a client certificate that expired less than renewWithin ago
 	right   access.Verb       // the right that a read needs, "" = the handler decides
 	anyAge  bool              // also answered from an old state, marked as stale, unless the caller asks for a fresh one
+	local   bool              // each node has its own response, so no other can stand in
 	media   string            // of the answer, "" = JSON
 	more    []string          // media types that the caller can request instead
 	other   reflect.Type      // type of the answer to another form of the request; nil = none
@@ -128,6 +129,7 @@ func (r *route) ofKind(k kind, limit int64) *route {
 }
 func (r *route) waitsFor(levels []authority.Level) *route { r.levels = levels; return r }
 func (r *route) acceptsExpired() *route                   { r.expired = true; return r }
+func (r *route) aboutThisNode() *route                    { r.local = true; return r }
 func (r *route) servesStale() *route                      { r.anyAge = true; return r }
 func (r *route) sends(media string) *route                { r.media, r.out = media, nil; return r }
 func (r *route) upTo(limit int64) *route                  { r.limit = limit; return r }

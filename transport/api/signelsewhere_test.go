@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -13,6 +14,8 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -61,6 +64,12 @@ func TestSignIsRelayedWithToken(t *testing.T) {
 	r := replacement.ask("signer", "POST", signCIPath, signHello)
 	if _ = refused(t, r, wire.InstanceNotHere); r.header.Get(wire.HeaderSigners) != signer.server.Listener.Addr().String() {
 		t.Errorf("%s = %q", wire.HeaderSigners, r.header.Get(wire.HeaderSigners))
+	}
+}
+
+func TestOnlyAnUntriedSlowRequestIsRelayed(t *testing.T) {
+	if !signsElsewhere(fmt.Errorf("%w: %w", signing.ErrTooSlow, hsm.ErrUnavailable)) || signsElsewhere(hsm.ErrUnavailable) {
+		t.Error("a request must be relayed if the key store was not tried, and not after it has failed")
 	}
 }
 
