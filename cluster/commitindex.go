@@ -122,7 +122,7 @@ func (n *Node) keepCommitIndex(ctx context.Context) {
 
 // syncCommitIndex stops the node if the disk fails or hangs. A full disk must not stop revocations.
 func (n *Node) syncCommitIndex() {
-	defer n.watchdog.End(n.watchdog.Begin("SyncCommitIndex"))
+	defer n.watchdog.End(n.watchdog.beginLong("SyncCommitIndex"))
 	if err := n.logs.write("the commit index", n.commits.Sync); osfile.IsNoSpace(err) {
 		n.Logger.Warn("the commit index was not stored", "err", err)
 	}

@@ -94,9 +94,16 @@ type boltStore struct {
 	reserve *reservation
 }
 
-func (b *boltStore) call(name string, f func() error) (err error) {
+// watch is Watchdog.Begin or Watchdog.beginLong.
+type watch func(w *Watchdog, name string) uint64
+
+func (b *boltStore) call(name string, f func() error) error {
+	return b.callWith((*Watchdog).Begin, name, f)
+}
+
+func (b *boltStore) callWith(begin watch, name string, f func() error) (err error) {
 	if b.watchdog != nil {
-		id := b.watchdog.Begin(name)
+		id := begin(b.watchdog, name)
 		defer b.watchdog.End(id)
 	}
 	// A page number after the end of the file causes a memory fault in the map, not a nil
@@ -114,14 +121,17 @@ func (b *boltStore) reading(name, what string, f func() error) error {
 	return b.read(what, func() error { return b.call(name, f) })
 }
 
+// writing runs a transaction, which has two or three syncs.
 func (b *boltStore) writing(name, what string, f func() error) error {
+	return b.writingWith((*Watchdog).beginLong, name, what, f)
+}
+
+func (b *boltStore) writingWith(begin watch, name, what string, f func() error) error {
 	return b.write(what, func() error {
 		return osfile.RetryIfFull(b.releaseReserve, func() error {
-			return b.call(name, func() error {
-				b.mu.Lock()
-				defer b.mu.Unlock()
-				return f()
-			})
+			b.mu.Lock() // the watchdog already times the transaction that holds it
+			defer b.mu.Unlock()
+			return b.callWith(begin, name, f)
 		})
 	})
 }
@@ -142,8 +152,10 @@ func (b *boltStore) close() error { return errors.Join(b.db.Close(), b.reserve.f
 
 func (b *boltStore) StoreLog(l *raft.Log) error { return b.StoreLogs([]*raft.Log{l}) }
 
-func (b *boltStore) StoreLogs(logs []*raft.Log) error {
-	return b.writing("StoreLogs", "raft entries", func() error {
+func (b *boltStore) StoreLogs(logs []*raft.Log) error { return b.store((*Watchdog).Begin, logs) }
+
+func (b *boltStore) store(begin watch, logs []*raft.Log) error {
+	return b.writingWith(begin, "StoreLogs", "raft entries", func() error {
 		bytes := 0
 		for _, l := range logs {
 			bytes += len(l.Data) + len(l.Extensions)

@@ -186,12 +186,16 @@ func (s *walStore) append(logs []*raft.Log) error {
 		}
 	}
 	return s.write("raft entries", func() error {
-		return s.call("StoreLogs", func() (err error) {
-			if s.file == nil {
-				if s.file, err = createWAL(s.path); err != nil {
-					return err
-				}
+		if s.file == nil {
+			err := s.call("Create", func() (err error) {
+				s.file, err = createWAL(s.path)
+				return err
+			})
+			if err != nil {
+				return err
 			}
+		}
+		return s.call("StoreLogs", func() error {
 			if err := s.file.append(logs); err != nil {
 				return err
 			}
@@ -249,7 +253,7 @@ func (s *walStore) copy() error {
 		for bytes := sizeOf(logs[:1]); n < len(logs) && bytes < copyBytes; n++ {
 			bytes += sizeOf(logs[n : n+1])
 		}
-		if err := s.boltStore.StoreLogs(logs[:n]); err != nil {
+		if err := s.store((*Watchdog).beginLong, logs[:n]); err != nil {
 			return err
 		}
 		s.copied(logs[:n])

@@ -20,6 +20,8 @@ const (
 	busyDelay = StoreLimit / 100
 	// busyFactor is how many times longer a call may take while the process is busy.
 	busyFactor = 6
+	// longCallFactor is how many times longer a call with several syncs may take.
+	longCallFactor = 3
 )
 
 // Watchdog ends the process if a store call hangs. A call into a blocked kernel cannot be
@@ -57,6 +59,7 @@ type Watchdog struct {
 type storeCall struct {
 	name  string
 	since time.Duration // as measured by watched
+	limit time.Duration
 }
 
 // NewWatchdog makes a watchdog that calls exit, once, if a call takes longer than limit.
@@ -77,11 +80,17 @@ func NewWatchdog(limit time.Duration, now func() time.Time, exit func(reason str
 }
 
 // Begin records the start of a call. Pass its result to End.
-func (w *Watchdog) Begin(name string) uint64 {
+func (w *Watchdog) Begin(name string) uint64 { return w.begin(name, w.limit) }
+
+// beginLong is Begin for a call with several syncs, which must not make a slow disk look hung. If the
+// disk of a leader hangs meanwhile, its next entry still ends the process within the usual limit.
+func (w *Watchdog) beginLong(name string) uint64 { return w.begin(name, longCallFactor*w.limit) }
+
+func (w *Watchdog) begin(name string, limit time.Duration) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.nextID++
-	w.calls[w.nextID] = storeCall{name, w.watched}
+	w.calls[w.nextID] = storeCall{name, w.watched, limit}
 	return w.nextID
 }
 
@@ -116,7 +125,7 @@ func (w *Watchdog) look(cpuWait time.Duration) (reason string) {
 		return ""
 	}
 	for _, c := range w.calls {
-		if taken := w.watched - c.since; taken > w.limit {
+		if taken := w.watched - c.since; taken > c.limit {
 			w.fired = true
 			return fmt.Sprintf("the raft store has been in %s for more than %s: the disk hangs. The process exits so that the cluster can elect another leader",
 				c.name, taken.Truncate(time.Millisecond))

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/chancery-project/chancery/cluster/internal/syncmeter"
 )
 
 // handClock is moved by the test.
@@ -143,4 +145,42 @@ func TestStoreReportsToWatchdog(t *testing.T) {
 	expect("GetUint64", err)
 	_, err = s.Scan(1)
 	expect("Scan", err)
+}
+
+func TestWatchdogAllowsSeveralSlowSyncs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start, exited := time.Now(), make(chan time.Duration, 1)
+		w := NewWatchdog(StoreLimit, time.Now, func(string) { exited <- time.Since(start) })
+		w.Start()
+		defer w.Stop()
+		store := &boltStore{failStop: &failStop{}, watchdog: w}
+		err := store.writing("Set", "a vote", func() error {
+			if after := <-exited; after < 3*StoreLimit || after > 3*StoreLimit+time.Second {
+				t.Errorf("the process ended after %s", after)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// TestWaitingForCPUIsNotDiskTime: the watchdog waits three seconds for its turn, as does a sync.
+func TestWaitingForCPUIsNotDiskTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewWatchdog(StoreLimit, time.Now, func(reason string) { t.Error(reason) })
+		w.yield = func() { time.Sleep(3 * time.Second) }
+		w.Start()
+		defer w.Stop()
+		disks := newDiskMeters(w.running)
+		for range 10 {
+			end := disks.raft.Begin(1)
+			time.Sleep(3 * time.Second)
+			end(true)
+		}
+		if got := disks.raft.Read(); got.Typical > w.interval || got.Verdict == syncmeter.Failing {
+			t.Errorf("got %+v", got)
+		}
+	})
 }
