@@ -2,7 +2,6 @@ package authority
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -46,20 +45,14 @@ func (k *regionKeeper) run(ctx context.Context, s *Service, v *state.View, now l
 // preferredLeader returns the voter that should lead instead of self, nil if there is none or
 // it has not been well for long enough.
 func preferredLeader(v *state.View, self *lifecycle.Node, heard func(lifecycle.NodeID) ledger.Heard) (best *lifecycle.Node) {
-	wanted := v.Cluster().Settings.LeaderRegions
-	rank := func(n *lifecycle.Node) int {
-		if i := slices.Index(wanted, n.Region); i >= 0 {
-			return i
-		}
-		return len(wanted)
-	}
-	least := rank(self)
+	rank := v.Cluster().Settings.LeaderRank
+	least := rank(self.Region)
 	for _, n := range v.Nodes() {
-		if !n.Voter || n.Status != lifecycle.Member || rank(n) >= least {
+		if !n.Voter || n.Status != lifecycle.Member || rank(n.Region) >= least {
 			continue
 		}
-		if h := heard(n.ID); canVote(h) && h.Steady >= regionSteady {
-			best, least = n, rank(n)
+		if h := heard(n.ID); canVote(h) && h.Steady >= regionSteady && !h.SlowDisk {
+			best, least = n, rank(n.Region)
 		}
 	}
 	return best

@@ -33,6 +33,7 @@ func TestPreferredRegionLeads(t *testing.T) {
 	f.ledger.Must(t, &command.SetSettings{Settings: s})
 	tend("the node has just come", ledger.Heard{Verified: true, Steady: time.Second}, false)
 	tend("the node is behind", ledger.Heard{Verified: true, Steady: time.Hour, Behind: 100_000}, false)
+	tend("its disk is slow", ledger.Heard{Verified: true, Steady: time.Hour, SlowDisk: true}, false)
 	tend("all is calm", well, true)
 	f.ledger.Must(t, &command.SetNodeRoles{ID: other.ID, Signer: true})
 	tend("the node has no vote", well, false)

@@ -23,6 +23,7 @@ const maxRejections = 2000
 
 // Write receives the member's log, and crashes the member at the message in crashAt.
 func (m *member) Write(line []byte) (int, error) {
+	m.noteHandOver(line)
 	if bytes.Contains(line, []byte("appendEntries rejected")) {
 		if now := time.Now().UnixNano(); m.rejectedAt.Swap(now) != now {
 			m.rejections.Store(0)

@@ -48,11 +48,7 @@ type diskMeters struct {
 }
 
 func newDiskMeters(now func() time.Duration) *diskMeters {
-	seconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name:    "chancery_disk_sync_seconds",
-		Help:    "Time to sync a write to the disk, without waiting for a CPU. The `volume` label is `raft` for the Raft log and `audit` for the audit journal.",
-		Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5},
-	}, []string{"volume"})
+	seconds := newSyncHistogram()
 	meter := func(volume string) *syncmeter.Meter {
 		histogram := seconds.WithLabelValues(volume)
 		return syncmeter.New(now, func(took time.Duration) { histogram.Observe(took.Seconds()) })
@@ -78,6 +74,9 @@ func (n *Node) Disk() DiskReport {
 	report := DiskReport{SyncUS: r.Typical.Microseconds(), Suspect: r.Suspect}
 	if r.Verdict != syncmeter.Fine {
 		report.Slow, report.Failing, report.Volume = true, r.Verdict == syncmeter.Failing, volume
+		if why := n.slowLeader.whyLeading.Load(); why != nil {
+			report.WhyLeading = *why
+		}
 	}
 	return report
 }

@@ -54,9 +54,13 @@ type member struct {
 	crashed    atomic.Bool            // it has a crash image
 
 	snapshotDelay atomic.Int64 // how long its next own snapshot takes
+	delays        syncDelays
+	diskLie       atomic.Pointer[DiskReport] // what it reports instead of its measurements
 
 	mu     sync.Mutex
 	reason error // why it stopped by itself
+
+	handOvers []time.Time // see takeHandOvers
 }
 
 // open opens the data directory without starting anything in it.
@@ -85,7 +89,9 @@ func (m *member) tryStart() error {
 		Elapsed: m.elapsed, Wall: m.wall, Fatal: m.fatal, Hint: m.heard, RaftTimeout: l.timeout, CommitTimeout: l.commit, RefreshEvery: l.refresh,
 		Clock: m.clock, WaitForReleases: m.waitForReleases, Hold: func() string { return text(&m.hold) },
 		Guard: m.guard, WithoutGuard: m.withoutGuard, SyncBolt: m.syncBolt, AcceptLeader: m.acceptLeader,
-		maxAppendEntries: l.maxAppendEntries, wrapLogStore: func(s raft.LogStore) raft.LogStore { return fillableLog{s, &m.diskFull} },
+		maxAppendEntries: l.maxAppendEntries, wrapLogStore: func(s raft.LogStore) raft.LogStore { return delayedLog{fillableLog{s, &m.diskFull}, &m.delays} },
+		wrapStableStore: func(s raft.StableStore) raft.StableStore { return delayedStable{s, &m.delays} },
+		syncProbe:       m.delays.probe, Report: m.falsifyReport,
 		wrapSnapshots: func(s raft.SnapshotStore) raft.SnapshotStore { return delayedSnapshots{s, &m.snapshotDelay} },
 		HSM:           func() (bool, string) { why := text(&m.hsm); return why == "", why },
 	})
@@ -111,6 +117,8 @@ func (m *member) start() {
 func (m *member) stop() {
 	m.lab.t.Helper()
 	if n := m.node.Swap(nil); n != nil {
+		m.delays.stopping.Store(true)
+		defer m.delays.stopping.Store(false)
 		if err := n.Close(); err != nil && m.why() == nil {
 			m.lab.t.Errorf("close %s: %v", m.name, err)
 		}

@@ -22,6 +22,7 @@ type registry struct {
 	last  map[lifecycle.NodeID]time.Duration // when each last reported to this node, in any term
 	seen  map[lifecycle.NodeID]time.Duration // like last, but including surveys and what leaders forwarded
 	open  map[lifecycle.NodeID]int           // number of questions without an answer
+	slow  map[lifecycle.NodeID]time.Duration // when each last reported a slow disk
 
 	began  time.Duration                      // when this node became leader
 	steady map[lifecycle.NodeID]time.Duration // since when each has answered every question with a verified state
@@ -50,7 +51,7 @@ func (h heard) offset(now time.Duration, wall time.Time) time.Duration {
 
 func newRegistry(seeds map[lifecycle.NodeID]Seed) *registry {
 	r := &registry{seeds: map[lifecycle.NodeID]Seed{}, heard: map[lifecycle.NodeID]heard{}, last: map[lifecycle.NodeID]time.Duration{}, open: map[lifecycle.NodeID]int{},
-		seen: map[lifecycle.NodeID]time.Duration{}, steady: map[lifecycle.NodeID]time.Duration{}}
+		seen: map[lifecycle.NodeID]time.Duration{}, slow: map[lifecycle.NodeID]time.Duration{}, steady: map[lifecycle.NodeID]time.Duration{}}
 	maps.Copy(r.seeds, seeds)
 	return r
 }
@@ -106,8 +107,31 @@ func (r *registry) hear(rep Report, at time.Duration) {
 	} else if _, counted := r.steady[rep.Node]; !ok || !counted || at-before.at > clockHeardFor {
 		r.steady[rep.Node] = at
 	}
+	if rep.Disk.Slow {
+		r.slow[rep.Node] = at
+	}
 	r.heard[rep.Node] = heard{rep, at}
 	r.last[rep.Node], r.seen[rep.Node] = at, at
+}
+
+// recentReport returns a node's last report with its clock offset, or false if the node is silent.
+func (r *registry) recentReport(id lifecycle.NodeID, now time.Duration, wall time.Time) (Report, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h, ok := r.heard[id]
+	if !ok || now-h.at > clockHeardFor {
+		return Report{}, false
+	}
+	h.report.OffsetMS = h.offset(now, wall).Milliseconds()
+	return h.report, true
+}
+
+// reportedSlow reports whether a node suspects its disk now, or found it slow within slowVoterKept.
+func (r *registry) reportedSlow(id lifecycle.NodeID, now time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at, ok := r.slow[id]
+	return r.heard[id].report.Disk.Suspect || (ok && now-at < slowVoterKept)
 }
 
 // noted records when others heard a node, and returns when anybody last heard it, as far as

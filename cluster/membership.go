@@ -167,7 +167,9 @@ func (n *Node) Servers() (map[string]bool, error) {
 
 // Heard implements ledger.Membership.
 func (n *Node) Heard(id lifecycle.NodeID) ledger.Heard {
-	return n.peers.health(id, n.Elapsed(), n.fsm.Position().Index)
+	h := n.peers.health(id, n.Elapsed(), n.fsm.Position().Index)
+	h.SlowDisk = n.hasSlowDisk(id)
+	return h
 }
 
 // Bootstrap makes this data directory the first server of a new cluster. Call it once,

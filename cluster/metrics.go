@@ -39,6 +39,14 @@ func clusterDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("chancery_cluster_"+name, help, labels, nil)
 }
 
+func newSyncHistogram() *prometheus.HistogramVec {
+	return prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "chancery_disk_sync_seconds",
+		Help:    "Time to sync a write to the disk, without waiting for a CPU. The `volume` label is `raft` for the Raft log and `audit` for the audit journal.",
+		Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5},
+	}, []string{"volume"})
+}
+
 // fenceMetrics measure the phases of the fences that this node has completed.
 type fenceMetrics struct{ *prometheus.HistogramVec }
 

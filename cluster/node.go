@@ -77,6 +77,7 @@ type Config struct {
 	maxAppendEntries int                                         // per Raft request: 256
 	wrapLogStore     func(raft.LogStore) raft.LogStore           // injects errors; may be nil
 	wrapSnapshots    func(raft.SnapshotStore) raft.SnapshotStore // injects delays; may be nil
+	wrapStableStore  func(raft.StableStore) raft.StableStore     // injects delays; may be nil
 	syncProbe        func(dir string) error                      // syncmeter.SyncFile
 }
 
@@ -134,6 +135,7 @@ type Node struct {
 	leaseGrants leaseGrants
 	fences      fences
 	probation   probation
+	slowLeader  slowLeader
 	unread      *guard.Log // with what a guard is compared that could not be read at the start; only keepGuard uses it then
 	epochs      epochs
 	guardWriter guardWriter
@@ -229,6 +231,7 @@ func Start(c Config) (*Node, error) {
 		holder: lease.NewHolder(c.ID, c.Clock, lease.DefaultTiming()), rates: lease.NewRateCheck(c.Clock), voter: lease.NewVoter(c.Clock)}
 	n.watchdog = NewWatchdog(StoreLimit, time.Now, func(reason string) { c.Fatal(fmt.Errorf("%s: %w", reason, errDisk)) })
 	n.watchdog.Start()
+	n.slowLeader.wake = make(chan struct{}, 1)
 	n.disks = newDiskMeters(n.watchdog.running)
 	if err := n.open(); err != nil {
 		n.watchdog.Stop()
@@ -255,6 +258,7 @@ func Start(c Config) (*Node, error) {
 	n.running.Go(func() { n.keepGuard(ctx) })
 	n.running.Go(func() { n.keepCommitIndex(ctx) })
 	n.running.Go(func() { n.keepEpoch(ctx) })
+	n.running.Go(func() { n.replaceSlowLeader(ctx) })
 	n.probeDisks(ctx)
 	return n, nil
 }
@@ -335,7 +339,11 @@ func (n *Node) open() (err error) {
 	if n.wrapSnapshots != nil {
 		snapshots = n.wrapSnapshots(snapshots)
 	}
-	n.raft, err = raft.NewRaft(n.raftConfig(), newOrderedFSM(&signingFSM{durableFSM: durableFSM{watched, n}}), store, logs, snapshots, n.transport)
+	var stable raft.StableStore = logs
+	if n.wrapStableStore != nil {
+		stable = n.wrapStableStore(stable)
+	}
+	n.raft, err = raft.NewRaft(n.raftConfig(), newOrderedFSM(&signingFSM{durableFSM: durableFSM{watched, n}}), store, stable, snapshots, n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}

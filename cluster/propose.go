@@ -22,7 +22,7 @@ const enqueueLimit = 2 * time.Second
 // A leader that is not Ready refuses too, because it may not know all committed entries.
 func (n *Node) Propose(ctx context.Context, cmd *command.Command) (state.Outcome, error) {
 	defer requesttime.Begin(ctx, requesttime.Commit).End()
-	if !n.Leadership().Ready {
+	if !n.Leadership().Ready || n.slowLeader.transferring.Load() {
 		return state.Outcome{}, ledger.ErrNotLeader
 	}
 	if n.View().Node(n.ID).Distrusted() && n.checkEligible(n.serverID) != nil {

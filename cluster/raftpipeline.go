@@ -29,11 +29,12 @@ type pipeline struct {
 	window    *window
 	confirmed atomic.Pointer[time.Time] // when Raft sent the last request that got a response
 
-	sending sync.Mutex    // held by Raft's sender or a notice
-	told    progress      // by the last request, if it had no entries; guarded by sending
-	toldAt  time.Time     // guarded by sending
-	noticed sync.Map      // *raft.AppendEntriesRequest: notices without an answer
-	room    chan struct{} // tokens that limit the number of waiting notices
+	sending   chan struct{} // a lock, held by Raft's sender or a notice; a mutex would stop the fake clock of tests
+	told      progress      // by the last request, if it had no entries; guarded by sending
+	toldAt    time.Time     // guarded by sending
+	skippedAt time.Time     // guarded by sending
+	noticed   sync.Map      // *raft.AppendEntriesRequest: notices without an answer
+	room      chan struct{} // tokens that limit the number of waiting notices
 }
 
 // AppendEntriesPipeline connects to a follower.
@@ -42,7 +43,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: inner, transport: t, follower: id, room: make(chan struct{}, inFlight), answers: make(chan raft.AppendFuture), closed: make(chan struct{}), window: newWindow()}
+	p := &pipeline{AppendPipeline: inner, transport: t, follower: id, sending: make(chan struct{}, 1), room: make(chan struct{}, inFlight), answers: make(chan raft.AppendFuture), closed: make(chan struct{}), window: newWindow()}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -65,6 +66,7 @@ func (p *pipeline) relay() {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
 			p.window.leave(f.Start())
+			p.transport.appends.record(p.follower, f.Request(), f.Start(), f.Error() == nil && f.Response().Success)
 			if f.Error() != nil {
 				return
 			}
@@ -104,14 +106,18 @@ type progress struct{ term, lastIndex, lastTerm, commitIndex uint64 }
 // repeatEvery is how often an idle pipeline repeats its last request, which finds a broken connection.
 const repeatEvery = 500 * time.Millisecond
 
+// spinLimit slows down a leadership transfer's loop, which repeats its request without a pause until the
+// follower has stored all entries.
+const spinLimit = 200 * time.Microsecond
+
 // AppendEntries sends a request of Raft, unless it only repeats the previous one. An idle leader
 // repeats it after every CommitTimeout. Heartbeats use another connection and are not affected.
 // A distant follower gets every request, because they stand in for heartbeats that a lossy link delays.
 //
 // There is no future for a skipped request. Raft takes futures only from Consumer.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.sending.Lock()
-	defer p.sending.Unlock()
+	p.sending <- struct{}{}
+	defer func() { <-p.sending }()
 	select {
 	case <-p.closed:
 		return nil, raft.ErrPipelineShutdown
@@ -121,6 +127,10 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if len(args.Entries) == 0 {
 		tells = progress{args.Term, args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex} //nolint:forbidigo // a request field, not Raft.CommitIndex
 		if tells == p.told && time.Since(p.toldAt) < repeatEvery && p.window.isNear() {
+			if time.Since(p.skippedAt) < spinLimit {
+				time.Sleep(spinLimit)
+			}
+			p.skippedAt = time.Now()
 			return nil, nil
 		}
 	}
@@ -140,9 +150,9 @@ func (p *pipeline) send(args *raft.AppendEntriesRequest, resp *raft.AppendEntrie
 func (p *pipeline) notify(args *raft.AppendEntriesRequest) {
 	defer func() { <-p.room }()
 	p.noticed.Store(args, true)
-	p.sending.Lock()
+	p.sending <- struct{}{}
 	_, err := p.send(args, new(raft.AppendEntriesResponse))
-	p.sending.Unlock()
+	<-p.sending
 	if err != nil {
 		p.noticed.Delete(args)
 		_ = p.Close() // Raft's sender gets the same error

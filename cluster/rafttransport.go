@@ -88,6 +88,7 @@ type Transport struct {
 	consume chan raft.RPC
 	done    chan struct{}
 	work    sync.WaitGroup
+	appends appendTimes
 
 	mu        sync.Mutex // protects the fields below
 	closed    bool

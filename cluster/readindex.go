@@ -291,6 +291,7 @@ func (n *Node) keepFresh(ctx context.Context) {
 		}
 		n.tendClock()
 		n.resignIfQuarantined()
+		n.watchDisks()
 		changed := n.LeadershipChanged()
 		wait := time.NewTimer(next)
 		select {

@@ -33,6 +33,9 @@ var steps = []struct {
 	{2, (*simulation).changeVote},
 	{2, (*simulation).changeQuarantine},
 	{2, (*simulation).loseLeader},
+	{2, (*simulation).slowDisk},
+	{1, (*simulation).slowDownLeader},
+	{1, (*simulation).lieAboutDisk},
 }
 
 // proposeAt proposes a command, with the admin's signature if the cluster requires one.
@@ -219,6 +222,8 @@ func (s *simulation) heal() {
 	s.network.heal()
 	for _, m := range s.active {
 		m.diskFull.Store(false)
+		m.delays.set(0, 0)
+		m.diskLie.Store(nil)
 	}
 }
 
@@ -226,6 +231,54 @@ func (s *simulation) fillDisk() {
 	m := pick(s, s.active)
 	s.logf("fill the disk of %s", m.name)
 	m.diskFull.Store(true)
+}
+
+var slowSyncs = []time.Duration{100 * time.Millisecond, 400 * time.Millisecond, 1500 * time.Millisecond, 4500 * time.Millisecond}
+
+func (s *simulation) slowDisk() { s.delaySyncs(pick(s, s.active), pick(s, slowSyncs)) }
+
+func (s *simulation) delaySyncs(m *member, delay time.Duration) {
+	s.logf("each sync of %s takes %s", m.name, delay)
+	m.delays.set(delay, delay)
+	if delay >= handOverAt {
+		s.slowAt[m] = time.Now()
+	}
+}
+
+// slowDownLeader gives a slow leader the time to hand over, amid whatever other faults there are.
+func (s *simulation) slowDownLeader() {
+	leader := s.readyLeader()
+	if leader == nil {
+		return
+	}
+	s.delaySyncs(leader, pick(s, slowSyncs))
+	s.startWrites(leader, 2)
+	s.waitFor(30*time.Second, func() bool { return s.readyLeader() != leader })
+}
+
+func (s *simulation) lieAboutDisk() {
+	m, lie := pick(s, s.active), pick(s, []DiskReport{{SyncUS: 1}, {SyncUS: 1 << 62, Slow: true, Failing: true}})
+	s.logf("%s reports %+v", m.name, lie)
+	m.diskLie.Store(&lie)
+}
+
+// checkHandOvers requires that only a node whose disk was recently slow hands over, and with pauses.
+func (s *simulation) checkHandOvers() {
+	for _, m := range s.active {
+		if time.Duration(m.delays.log.Load()) >= handOverAt {
+			s.slowAt[m] = time.Now()
+		}
+		for _, at := range m.takeHandOvers() {
+			if at.Sub(s.slowAt[m]) > 30*time.Second {
+				s.t.Errorf("%s handed over although its disk is healthy", m.name)
+			}
+			if pause := at.Sub(s.handedOverAt[m]); pause < minHandOverPause {
+				s.t.Errorf("%s handed over again after %s", m.name, pause)
+			}
+			s.logf("%s hands over", m.name)
+			s.handedOverAt[m] = at
+		}
+	}
 }
 
 func (s *simulation) crashOne() {

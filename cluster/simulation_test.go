@@ -54,10 +54,14 @@ type simulation struct {
 	history   *simHistory
 	proposals sync.WaitGroup
 	trace     []string
+
+	slowAt       map[*member]time.Time // when its disk was last slow enough for a handover
+	handedOverAt map[*member]time.Time
 }
 
 func newSimulation(t *testing.T, seed uint64) *simulation {
-	s := &simulation{lab: newLab(t), random: rand.New(rand.NewPCG(seed, 0)), history: newSimHistory(t)}
+	s := &simulation{lab: newLab(t), random: rand.New(rand.NewPCG(seed, 0)), history: newSimHistory(t),
+		slowAt: map[*member]time.Time{}, handedOverAt: map[*member]time.Time{}}
 	s.refresh, s.commit = defaultRefreshEvery, 4*defaultCommitTimeout // idle messages are most of the cost
 	s.maxAppendEntries = pick(s, []int{1, 2, 4, 16, 0})
 	s.grow(pick(s, []int{3, 3, 3, 4, 5}))
@@ -123,6 +127,7 @@ func (s *simulation) wait(d time.Duration) {
 	for _, m := range s.running() {
 		s.history.check(m)
 	}
+	s.checkHandOvers()
 	if s.t.Failed() {
 		s.t.FailNow()
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -12,9 +13,15 @@ import (
 
 var errNoSuccessor = errors.New("every other voter is quarantined or does not respond")
 
-// transferToAny starts a leadership transfer to a voter that is not quarantined.
+// transferToAny starts a leadership transfer to a voter that is not quarantined, and if possible has
+// no slow disk.
 func (n *Node) transferToAny() error {
 	v := n.View()
+	if slices.ContainsFunc(n.voters(), n.hasSlowDisk) {
+		if next := n.successor(); next != "" {
+			return n.startTransfer(next)
+		}
+	}
 	if !slices.ContainsFunc(n.voters(), func(id lifecycle.NodeID) bool { return id != n.ID && !n.canSucceed(v.Node(id)) }) {
 		return n.awaitTransfer(n.raft.LeadershipTransfer()) // Raft knows best whose log is longest
 	}
@@ -46,10 +53,16 @@ func (n *Node) canSucceed(voter *lifecycle.Node) bool {
 }
 
 // successor returns the other voter that is not quarantined and responded most recently, or "" if
-// none is responding.
-func (n *Node) successor() (best lifecycle.NodeID) {
+// none is responding. It returns one with a slow disk only if there is no other.
+func (n *Node) successor() lifecycle.NodeID {
+	voters := n.voters()
+	fast := slices.DeleteFunc(slices.Clone(voters), n.hasSlowDisk)
+	return cmp.Or(n.successorAmong(fast), n.successorAmong(voters))
+}
+
+func (n *Node) successorAmong(voters []lifecycle.NodeID) (best lifecycle.NodeID) {
 	v, latest := n.View(), n.Elapsed()-clockHeardFor
-	for _, id := range n.voters() {
+	for _, id := range voters {
 		if at, ok := n.peers.lastHeard(id); ok && at > latest && id != n.ID && n.canSucceed(v.Node(id)) {
 			best, latest = id, at
 		}

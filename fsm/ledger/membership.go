@@ -34,4 +34,5 @@ type Heard struct {
 	Steady   time.Duration // it has answered without a gap for so long, with its state verified
 	Verified bool          // its state file has been read as a whole
 	Behind   uint64        // entries that it has yet to apply
+	SlowDisk bool          // its disk is slow, or was within the last minute
 }

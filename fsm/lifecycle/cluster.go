@@ -1,5 +1,7 @@
 package lifecycle
 
+import "slices"
+
 // Settings are the same on all nodes, so they are in the log and not in a file.
 type Settings struct {
 	PublicURL             string         `cbor:"1,keyasint,omitempty" json:"public_url"` // base address of published links; empty = the address of each node
@@ -68,6 +70,14 @@ const (
 	DefaultLeaseWAN   = 6 * Second // with TimingWAN: signing goes on while another leader is elected
 	DefaultRequestAge = 2 * Second
 )
+
+// LeaderRank returns the position of a region in LeaderRegions. All other regions share the last rank.
+func (s Settings) LeaderRank(region string) int {
+	if i := slices.Index(s.LeaderRegions, region); i >= 0 {
+		return i
+	}
+	return len(s.LeaderRegions)
+}
 
 // SigningTerms returns the lease duration and the age limit for requests, or their defaults.
 func (s Settings) SigningTerms() (lease, age Milliseconds) {
