@@ -94,11 +94,15 @@ type nodeSearch struct {
 }
 
 func (c *trafficCheck) startSearch(limits map[lifecycle.NodeID]string) *nodeSearch {
-	nodes := c.view().Nodes()
+	v := c.view()
+	nodes := v.Nodes()
+	// Even a slow signer is better than a node that may not sign, and never steps back for it.
+	self := v.Node(c.self)
+	needsHealthy := self != nil && self.Signs()
 	s := &nodeSearch{began: time.Now(), changed: sync.NewCond(new(sync.Mutex)), pending: len(nodes)}
 	for _, n := range nodes {
 		go func() {
-			passes := n.ID != c.self && n.Signs() && limits[n.ID] == "" && c.passes(n)
+			passes := n.ID != c.self && n.Signs() && limits[n.ID] == "" && c.passes(n, needsHealthy)
 			s.changed.L.Lock()
 			defer s.changed.L.Unlock()
 			if passes {
@@ -128,14 +132,18 @@ func (s *nodeSearch) await(suitable func(*lifecycle.Node) bool) *lifecycle.Node 
 	}
 }
 
-// passes reports whether n is ready and unimpaired. The probes overlap, because n may be far away.
-func (c *trafficCheck) passes(n *lifecycle.Node) bool {
+// passes reports whether n is ready and can sign. The probes overlap, because n may be far away.
+func (c *trafficCheck) passes(n *lifecycle.Node, needsHealthy bool) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), trafficProbeTimeout)
 	defer cancel()
 	ready := make(chan bool, 1)
 	go func() { ready <- probeReady(ctx, c.peers, n, "") == http.StatusOK }()
 	const forSign = "?for=" + transport.ReadyForSign
-	status := probeReady(ctx, c.peers, n, forSign+"&for="+transport.ReadyForHealthy)
+	query := forSign
+	if needsHealthy {
+		query += "&for=" + transport.ReadyForHealthy
+	}
+	status := probeReady(ctx, c.peers, n, query)
 	if status == http.StatusBadRequest { // an older release, which steps back only for its signing limits
 		status = probeReady(ctx, c.peers, n, forSign)
 	}

@@ -87,6 +87,21 @@ func TestImpairedNodeStepsBackOnlyForAHealthyOne(t *testing.T) {
 	}
 }
 
+func TestNodeThatMayNotSignStepsBackForASlowSigner(t *testing.T) {
+	l := ledgertest.New(t)
+	self := ledgertest.GenesisIn(t, l, command.MaxFormat, "n1", "node2")[1]
+	l.Must(t, &command.SetNodeStatus{ID: self, Status: lifecycle.Quarantined, Reason: "test"})
+	check := trafficCheck{self: self, view: l.View, peers: peerProbes(func(values []string) int {
+		if slices.Contains(values, "healthy") {
+			return http.StatusServiceUnavailable
+		}
+		return http.StatusOK
+	})}
+	if check.check() == nil {
+		t.Error("the node stays in the pool")
+	}
+}
+
 func TestNodesNeverStepBackForEachOther(t *testing.T) {
 	l := ledgertest.New(t)
 	self := ledgertest.GenesisIn(t, l, command.MaxFormat, "n1", "node2")[0]
