@@ -56,6 +56,8 @@ func (c *comparison) roles(was, is *lifecycle.Node) {
 	}{{"voter", was.Voter, is.Voter}, {"signer", was.Signer, is.Signer}} {
 		ch := Change{Subject: "node " + is.Name, Acts: c.is.acts(string(is.ID), state.EventNodeRolesChanged)}
 		switch {
+		case r.is && !r.was && r.role == "voter":
+			ch.What, ch.Note = "became a voter", "chancery node demote takes the vote away"
 		case r.is && !r.was:
 			ch.What, ch.Note = "became a "+r.role, "only chancery node remove ends that"
 		case r.was && !r.is && !c.givenUp(is.ID):
