@@ -177,7 +177,7 @@ func (p *problems) quorum() {
 		p.leaderElsewhere(t)
 	}
 	switch {
-	case p.lacksLeader(t) && q.Reachable < need:
+	case p.lacksLeader(t) && (q.Reachable < need || !t.running[t.leader]):
 		// The others have a quorum, and this node cannot count it.
 	case p.lacksLeader(t) && q.CanLose == 0 && len(silent) > 0:
 		p.noSpareVoter(t, q)

@@ -268,6 +268,8 @@ func TestLinkMessages(t *testing.T) {
 		}},
 		{name: "cut off before format 9", self: 2, some: []int{2}, others: []int{0, 1, 3}, change: beforeFormat9,
 			want: `^cut_off node3: .*use node5`, not: `no_leader|systemctl start|chancery recover`},
+		{name: "cut off from the leader alone before format 9", self: 2, some: []int{2}, others: []int{0, 1}, change: beforeFormat9,
+			want: `^cut_off node3`, not: `no_spare_voter`},
 		{name: "the leader hears it before format 9", self: 1, want: `^link_down node2,node5`, change: func(s *health.Status) {
 			beforeFormat9(s)
 			setLink(s, 1, 4, down)
