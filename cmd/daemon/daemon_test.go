@@ -24,6 +24,7 @@ import (
 
 // node is one daemon of a test, in this process.
 type node struct {
+	daemon *Daemon
 	config Config
 	cancel context.CancelFunc
 	done   chan error
@@ -61,7 +62,12 @@ func start(t *testing.T, c Config) *node {
 	ctx, cancel := context.WithCancel(t.Context())
 	n := &node{config: c, cancel: cancel, done: make(chan error, 1)}
 	ready := make(chan struct{})
-	go func() { n.done <- Run(ctx, c, "test", func(*Daemon) { close(ready) }) }()
+	go func() {
+		n.done <- Run(ctx, c, "test", func(d *Daemon) {
+			n.daemon = d
+			close(ready)
+		})
+	}()
 	select {
 	case <-ready:
 	case err := <-n.done:

@@ -67,9 +67,15 @@ func scrape(t *testing.T) map[string]bool {
 	if _, err := Init(ctx, c, filepath.Join(t.TempDir(), "admin"), "test", slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
-	start(t, c)
+	n := start(t, c)
 	for { // some metrics exist only once the node has caught up with the leader
 		if names := metricNames(t, c); names["chancery_cluster_staleness_seconds"] {
+			described := make(chan *prometheus.Desc, 64) // a single node has no peers to report
+			n.daemon.node.Collector().Describe(described)
+			close(described)
+			for d := range described {
+				names[metricName.FindString(d.String())] = true
+			}
 			return names
 		}
 		select {
@@ -92,8 +98,11 @@ func metricNames(t *testing.T, c Config) map[string]bool {
 		t.Fatalf("%d, %v", resp.StatusCode, err)
 	}
 	names := map[string]bool{}
-	for _, m := range regexp.MustCompile(`(?m)^# TYPE (\S+) `).FindAllSubmatch(b, -1) {
+	for _, m := range regexp.MustCompile(`(?m)^# TYPE (\S+) (\S+)`).FindAllSubmatch(b, -1) {
 		names[string(m[1])] = true
+		if string(m[2]) == "histogram" {
+			names[string(m[1])+"_bucket"] = true
+		}
 	}
 	return names
 }

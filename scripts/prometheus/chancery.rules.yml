@@ -226,12 +226,38 @@ groups:
 
   - name: chancery-nodes
     rules:
+      # In a partition, the leader can be among the nodes that Prometheus cannot scrape.
       - alert: ChanceryNoLeader
-        expr: sum(chancery_cluster_leader) < 1
+        expr: sum(chancery_cluster_leader) < 1 and on () chancery_problems{code="no_leader"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The cluster has no leader. Changes fail, and nodes stop signing when their time-limited permission to sign expires.
+          command: chancery status
+
+      # A stopped peer is unreachable too, but causes no link_down.
+      - alert: ChanceryLinkDown
+        expr: chancery_cluster_peer_reachable == 0 and on (job, instance) chancery_problems{code="link_down"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach the node {{ $labels.peer }}. Check the network between them."
+          command: chancery status
+
+      - alert: ChanceryDiskSlow
+        expr: chancery_disk_too_slow == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} syncs so slowly that requests fail."
+          command: chancery status
+
+      - alert: ChanceryKeyStoreSlow
+        expr: chancery_keystore_too_slow == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The key store of {{ $labels.instance }} signs so slowly that requests fail."
           command: chancery status
 
       - alert: ChanceryNodeCannotSign

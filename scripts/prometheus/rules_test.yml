@@ -151,3 +151,39 @@ tests:
       - {series: 'chancery_pki_crl_in_use{job="pki", instance="n1", issuer="tls", kid="k"}', values: 1x20}
     promql_expr_test:
       - {eval_time: 6m, expr: *firing}
+
+  - name: a partition hides the leader from Prometheus
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n2"}', values: 1x20}
+      - {series: 'chancery_cluster_leader{job="pki", instance="n2"}', values: 0x20}
+      - {series: 'chancery_cluster_peer_reachable{job="pki", instance="n2", peer="n1"}', values: 0x20}
+      - {series: 'chancery_cluster_peer_reachable{job="pki", instance="n2", peer="n3"}', values: 1x20}
+      - {series: 'chancery_problems{job="pki", instance="n2", code="link_down", severity="warning"}', values: 1x4 stale}
+      - {series: 'chancery_problems{job="pki", instance="n2", code="no_leader", severity="critical"}', values: _x5 1x10}
+    promql_expr_test:
+      - eval_time: 4m
+        expr: count by (alertname, peer) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="ChanceryLinkDown", peer="n1"}', value: 1}
+      - eval_time: 8m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryCriticalProblem", severity="critical", code="no_leader"}', value: 1}
+          - {labels: '{alertname="ChanceryNoLeader", severity="critical"}', value: 1}
+
+  - name: slowness raises an alert only while requests fail
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x20}
+      - {series: 'chancery_disk_slow{job="pki", instance="n1"}', values: 1x20}
+      - {series: 'chancery_disk_too_slow{job="pki", instance="n1"}', values: 0x5 1x10}
+      - {series: 'chancery_keystore_slow{job="pki", instance="n2"}', values: 1x20}
+      - {series: 'chancery_keystore_too_slow{job="pki", instance="n2"}', values: 0x5 1x10}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing}
+      - eval_time: 9m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="ChanceryDiskSlow", instance="n1"}', value: 1}
+          - {labels: '{alertname="ChanceryKeyStoreSlow", instance="n2"}', value: 1}
