@@ -62,6 +62,7 @@ func TestConsole(t *testing.T) {
 			b.visit(page)
 		}
 	}
+	b.checkRegions()
 	b.width(1280)
 	if text := b.visit("keys"); !strings.Contains(text, written) {
 		t.Errorf("the reason is not shown as it was written:\n%s", text)
