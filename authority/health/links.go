@@ -228,6 +228,11 @@ func (s Status) cutOff(t Topology, id lifecycle.NodeID) bool {
 	return t.Broken(t.leader, id) || (t.Broken(id, t.leader) && lostLeader)
 }
 
+// CutOffFromLeader reports whether a broken link separates a node from a running leader.
+func (s Status) CutOffFromLeader(t Topology, id lifecycle.NodeID) bool {
+	return t.running[t.leader] && s.cutOff(t, id)
+}
+
 // countsForQuorum reports whether a voter is in contact with the leader. If no leader is known to
 // be running, it reports whether the voter responds to this node.
 func (s Status) countsForQuorum(id lifecycle.NodeID) bool {

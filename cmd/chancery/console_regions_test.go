@@ -56,7 +56,9 @@ func (b *browser) checkRegions() {
 
 	s := statusInRegions("us", "eu", "ap")
 	s.Nodes[0].Links[0] = wire.Link{Peer: "n2", State: wire.LinkTimeout, Broken: true}
-	s.Nodes[1].State, s.Nodes[1].Links = "unreachable", nil
+	s.Nodes[1].State = "unreachable"
+	s.Nodes[1].Links = nil
+	s.Nodes[1].CutOff = true
 	s.Nodes[2].Disk = &wire.Disk{SyncMS: 1500, Slow: true}
 	s.Regions[0].QuorumAfterLoss = wire.QuorumLost
 	s.Regions[2].QuorumAfterLoss = wire.QuorumUnknown
@@ -74,6 +76,7 @@ func (b *browser) checkRegions() {
 	}
 
 	s.Nodes[0].Links[0].Broken = false
+	s.Nodes[1].CutOff = false
 	if got := b.drawRegions(s); !strings.Contains(got, "n2 voter, unreachable") || !strings.HasSuffix(got, "eu to us: no response") {
 		b.t.Errorf("the link to a stopped node is drawn as broken or as up:\n%s", got)
 	}

@@ -50,6 +50,7 @@ func (c *call) showStatus() (any, error) {
 		if trip, ok := known.RoundTrips[n.ID]; ok {
 			w.RoundTripMS = ms(&trip)
 		}
+		w.CutOff = s.CutOffFromLeader(topology, n.ID)
 		if h.Network != nil {
 			w.Leader, w.Links = nodeName(s.View, h.Network.Leader), nodeLinks(s, topology, n.ID)
 		}

@@ -120,6 +120,9 @@ type NodeStatus struct {
 
 	// Links lists the node's connections to other nodes, sorted by name. It is absent if they are not known.
 	Links []Link `json:"links,omitempty"`
+
+	// CutOff is set if the node is running, but a broken link separates it from the leader.
+	CutOff bool `json:"cut_off,omitempty"`
 }
 
 // Link is the connection from one node to another, as the first one has measured it.

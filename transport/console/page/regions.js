@@ -12,7 +12,8 @@ function linksOf(nodes) {
   return nodes.flatMap(from => (from.links || []).filter(l => byName.has(l.peer)).map(l => ({ ...l, from, to: byName.get(l.peer) })));
 }
 
-const isCutOff = (node, s) => linksOf(s.nodes).some(l => l.to === node && l.broken);
+// isDown is false for a node that the responding node cannot reach, but that is known to be running.
+const isDown = (node, s) => silent(node) && !linksOf(s.nodes).some(l => l.to === node && l.broken);
 
 // regionLinkState summarizes the links between the nodes of two regions.
 function regionLinkState(links) {
@@ -26,11 +27,10 @@ function regionLinkState(links) {
 const speedKind = part => part?.failing ? 'red' : part?.slow ? 'amber' : null;
 
 function regionNode(node, s) {
-  const parts = [['slow disk', speedKind(node.disk)], ['slow key store', speedKind(node.keystore)]].filter(([, kind]) => kind);
-  const states = [{ kind: silent(node) ? 'red' : 'ok' }, ...parts.map(([, kind]) => ({ kind }))];
+  const faults = [{ label: 'unreachable', kind: isDown(node, s) && 'red' }, { label: 'cut off', kind: node.cut_off && 'red' },
+    { label: 'slow disk', kind: speedKind(node.disk) }, { label: 'slow key store', kind: speedKind(node.keystore) }].filter(f => f.kind);
   const role = node.node === s.leader || node.leader === node.node ? b('leader') : node.roles.includes('voter') ? 'voter' : 'no vote';
-  const notes = [silent(node) && (isCutOff(node, s) ? 'cut off' : 'unreachable'), ...parts.map(([name]) => name)].filter(Boolean);
-  return h('li', {}, mark(leastSafe(states).kind), a('nodes/' + address(node.node), node.node), ' ', soft(role, notes.map(note => ', ' + note)));
+  return h('li', {}, mark(leastSafe(faults)?.kind), a('nodes/' + address(node.node), node.node), ' ', soft(role, faults.map(f => ', ' + f.label)));
 }
 
 function regionLoss(region) {

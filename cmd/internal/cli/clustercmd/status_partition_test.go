@@ -22,6 +22,7 @@ func TestStatusOnCutOffNode(t *testing.T) {
 		{Code: "link_down", Subject: "n2,n5", Message: "to a follower"},
 		{Code: "link_down", Subject: "n1,n2", Message: "to the leader"},
 	}}
+	st.Nodes[1].CutOff = true
 	want := [][]string{
 		{"n1", "leader", "n2", "yes", "ok"},
 		{"n2", "cut off", "n1", "no", "ok"},

@@ -249,11 +249,11 @@ func brokenLinks(n *wire.NodeStatus) (peers []string) {
 func roleCell(n *wire.NodeStatus) string {
 	role, voter := n.State, slices.Contains(n.Roles, "voter")
 	switch {
+	case n.CutOff:
+		role = "cut off"
 	case len(n.Links) == 0:
 	case n.Leader == n.Node:
 		role = "leader"
-	case n.Leader == "" && len(brokenLinks(n)) > 0:
-		role = "cut off"
 	case n.State == unreachableState && voter:
 		role = "follower"
 	case n.State == unreachableState:
