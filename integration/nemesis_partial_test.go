@@ -6,7 +6,9 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/client"
@@ -191,4 +193,17 @@ func (s *scenarioRun) checkDelays() {
 			s.violation("no node was delayed at %s", point)
 		}
 	}
+}
+
+var failedHandover = regexp.MustCompile(`msg="transfer leadership" .* retry_in=`)
+
+// logHandovers logs how often a leader with a slow disk has tried to hand over.
+func (c *lab) logHandovers() {
+	begun, failed := 0, 0
+	for _, n := range c.nodes {
+		log := n.Text()
+		begun += strings.Count(log, `msg="this leader's disk is slow: transferring leadership"`)
+		failed += len(failedHandover.FindAllString(log, -1))
+	}
+	c.t.Logf("handovers by a leader with a slow disk: %d begun, %d of them failed", begun, failed)
 }

@@ -258,6 +258,7 @@ func TestNemesis(t *testing.T) {
 	}
 	t.Logf("nemesis: %s, %v: %d fences, %d snapshot installs, %d violations", time.Since(begun).Round(time.Second), played, s.r.fences(), installs, len(found))
 	t.Logf("lasting faults with each code in the status: %v", reported)
+	c.logHandovers()
 	reportViolations(t, found)
 	if long {
 		t.Logf("without callers, the status was clear after %s", s.awaitNoPartialProblems().Round(time.Second))
