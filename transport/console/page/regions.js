@@ -42,14 +42,15 @@ function regionLoss(region) {
 
 // placeRegions gives each region its center, in percent of the drawing, and returns the drawing's height.
 function placeRegions(regions) {
-  const first = regions.length % 2 ? -Math.PI / 2 : Math.PI;
+  const first = regions.length === 2 ? Math.PI : -Math.PI / 2;
   const points = regions.map((_, i) => first + 2 * Math.PI * i / regions.length).map(angle => ({ x: Math.cos(angle), y: Math.sin(angle) }));
   const scale = (axis, value) => {
     const all = points.map(p => p[axis]), low = Math.min(...all), range = Math.max(...all) - low;
     return range < 0.01 ? 0.5 : (value - low) / range;
   };
   const card = 64 + 21 * Math.max(...regions.map(r => r.nodes.length));
-  const height = regions.length < 3 ? card : regions.length === 3 ? 2 * card + 50 : 3 * card + 90;
+  const rows = [1, 1, 2, 3, 4, 5][regions.length - 1] || 1; // leaves room for the labels between neighbors
+  const height = rows * card + (rows - 1) * 50;
   regions.forEach((region, i) => {
     region.x = 15 + 70 * scale('x', points[i].x);
     region.y = 100 * (card / 2 + (height - card) * scale('y', points[i].y)) / height;
