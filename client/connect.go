@@ -48,12 +48,21 @@ func (p *connectionPool) reset() { p.current.Swap(p.current.Load().Clone()).Clos
 // dialTLS connects to a node and verifies it. If the client cannot connect to a member directly, it uses
 // a tunnel through its load balancer, or else through the node that pointed to the member.
 func (c *Client) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
+	return c.dialNode(ctx, network, addr, maxTunnelHops)
+}
+
+// dialNode is dialTLS through at most hops referrers. The load balancer does not count as one.
+func (c *Client) dialNode(ctx context.Context, network, addr string, hops int) (net.Conn, error) {
 	gateway := c.gateway.Load()
 	if gateway == nil || c.view.Load().isMember(hostOf(*gateway)) || c.isConfigured(addr) {
-		return c.dialReferred(ctx, network, addr, maxTunnelHops)
+		return c.dialReferred(ctx, network, addr, hops)
 	}
-	if via := c.referrer(addr); via != "" && via != *gateway { // the balancer may lead to a node that cannot reach addr
-		return c.dialReferred(ctx, network, addr, maxTunnelHops)
+	if via := c.referrer(addr); via != "" && via != *gateway && hops > 0 { // the balancer may lead to a node that cannot reach addr
+		conn, err := c.dialReferred(ctx, network, addr, hops)
+		if err == nil || isRejectedCertificate(err) || ctx.Err() != nil {
+			return conn, err
+		}
+		c.setReferrer("https://"+addr, *gateway) // so that the next connection does not wait for that node
 	}
 	conn, directErr := c.dialMember(ctx, c.cfg.Dial, network, addr, directTimeout)
 	if directErr == nil {

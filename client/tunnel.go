@@ -59,7 +59,7 @@ func (c *Client) dialReferred(ctx context.Context, network, addr string, hops in
 		return result
 	}
 	throughReferrer := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := c.dialReferred(withoutConnectSignal(ctx), network, hostOf(via), hops-1)
+		conn, err := c.dialNode(withoutConnectSignal(ctx), network, hostOf(via), hops-1)
 		if err != nil {
 			return nil, err
 		}

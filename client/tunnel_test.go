@@ -2,6 +2,9 @@ package client
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"io"
 	"net"
@@ -146,4 +149,66 @@ func TestDistantNodeGetsItsTurn(t *testing.T) {
 			t.Errorf("got %v after %d requests", err, len(distant.requests()))
 		}
 	})
+}
+
+// The client reaches only a load balancer, and a member has redirected it to the leader.
+func TestReferralBehindBalancer(t *testing.T) {
+	for name, memberTunnels := range map[string]bool{"only the member reaches the leader": true, "the member has stopped": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				notFound := func(w http.ResponseWriter, _ *http.Request) { refuse(w, wire.NotFound) }
+				leader := quietTLS(t, nil, func(w http.ResponseWriter, _ *http.Request) { answer(w, 1, 1, wire.Cluster{}) })
+				member := quietTLS(t, nil, tunnelingTo(t, leader, notFound))
+				reached := leader
+				if memberTunnels {
+					reached = member
+				}
+				balancer := quietTLS(t, nil, tunnelingTo(t, reached, notFound))
+				c := newClient(t, Config{Addrs: []string{balancer.URL}, CA: poolOf([]*x509.Certificate{leader.Certificate()}),
+					Dial: dropping(t, leader, member), Timeout: 30 * time.Second})
+				c.gateway.Store(&balancer.URL)
+				c.setReferrer(leader.URL, member.URL)
+				if _, err := c.Cluster(t.Context(), At(leader.URL)); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
+func TestTunnelVerifiesItsTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int64
+		stranger := quietTLS(t, &tls.Config{Certificates: []tls.Certificate{selfSignedServer(t)}}, func(http.ResponseWriter, *http.Request) { requests.Add(1) })
+		var tunnels atomic.Int64
+		tunnel := tunnelingTo(t, stranger, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set(wire.HeaderConnected, hostOf(stranger.URL))
+			refuse(w, wire.NotLeader)
+		})
+		liar := quietTLS(t, nil, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == wire.PathTunnel {
+				tunnels.Add(1)
+			}
+			tunnel(w, r)
+		})
+		c := newClient(t, Config{Addrs: []string{liar.URL}, CA: poolOf([]*x509.Certificate{liar.Certificate()}), Dial: dropping(t, stranger)})
+		_, err := c.operate(t.Context(), wire.PathKey, "ci", struct{}{}, nil)
+		if err == nil || tunnels.Load() == 0 || requests.Load() != 0 {
+			t.Errorf("got %v after %d tunnels, and the stranger got %d requests", err, tunnels.Load(), requests.Load())
+		}
+	})
+}
+
+// selfSignedServer returns a certificate that no client trusts.
+func selfSignedServer(t *testing.T) tls.Certificate {
+	public, private, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}
 }
