@@ -77,6 +77,7 @@ func (s *Store) judge(ctx context.Context, o *hsm.Object) {
 
 // sessionPair is a key pair that the token removes with the session.
 type sessionPair struct {
+	id              hsm.ObjectID
 	alg             lifecycle.Algorithm
 	public, private pkcs11.ObjectHandle
 }
@@ -103,6 +104,7 @@ func (w *worker) generateSessionPair(alg lifecycle.Algorithm) (sessionPair, erro
 		spec.Bits = lifecycle.MinRSABits
 	}
 	rand.Read(spec.ID[:]) // never fails: crypto/rand ends the process instead
+	pair.id = spec.ID
 	var err error
 	for _, t := range templates {
 		public, private := t.attributes(spec, false)

@@ -30,6 +30,8 @@ type Store struct {
 	// listing is held shared by Inventory and alone by TimeSignature, whose session key would
 	// otherwise be listed as an orphan.
 	listing sync.RWMutex
+	// storesSessionKeys is set once a key pair of TimeSignature has outlived its session.
+	storesSessionKeys atomic.Bool
 
 	cfg    hsm.Config
 	log    *slog.Logger

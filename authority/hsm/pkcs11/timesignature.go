@@ -3,15 +3,20 @@
 package pkcs11
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/miekg/pkcs11"
+
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
+
+var errStoresSessionKeys = fmt.Errorf("%w: the token stores session keys permanently", hsm.ErrUnsupported)
 
 // TimeSignature implements hsm.SignatureTimer with a session key.
 //
@@ -24,6 +29,9 @@ func (s *Store) TimeSignature(ctx context.Context) (took time.Duration, err erro
 	}
 	if !slices.Contains(s.algorithms(), string(lifecycle.ES256)) { // an RSA pair would occupy the device for seconds
 		return 0, fmt.Errorf("time a signature: %w: %s", hsm.ErrUnsupported, lifecycle.ES256)
+	}
+	if s.storesSessionKeys.Load() {
+		return 0, fmt.Errorf("time a signature: %w", errStoresSessionKeys)
 	}
 	if !s.listing.TryLock() {
 		return 0, fmt.Errorf("time a signature: %w: the key pairs are being listed", hsm.ErrBusy)
@@ -51,16 +59,56 @@ func (s *Store) TimeSignature(ctx context.Context) (took time.Duration, err erro
 		return withoutRecovery(err)
 	}
 	_, err = s.signers.submit(s, &call{ctx: ctx, run: sign, once: true, done: make(chan struct{}, 1)})
-	closeErr := s.do(ctx, func(*worker) error {
-		if own.epoch == s.conn.epoch {
-			own.dropSession() // which also removes the key pair
-		}
-		return nil
-	})
-	if err := errors.Join(err, closeErr); err != nil {
+	if err := errors.Join(err, s.endSessionPair(ctx, own, pair.id)); err != nil {
 		return 0, fmt.Errorf("time a signature: %w", err)
 	}
 	return took, nil
+}
+
+// endSessionPair closes own's session, and checks that the key pair is gone with it. A token that
+// ignores CKA_TOKEN would otherwise fill up with them.
+func (s *Store) endSessionPair(ctx context.Context, own *worker, id hsm.ObjectID) error {
+	// This bypasses the lane, which refuses calls while it is full.
+	if err := s.module.enter(ctx, false); err != nil {
+		return err
+	}
+	if s.conn != nil && own.epoch == s.conn.epoch {
+		own.dropSession()
+	}
+	s.module.leave(false)
+
+	var left pkcs11.ObjectHandle
+	err := s.do(ctx, func(w *worker) (err error) {
+		left, err = w.anyHalf(id)
+		return err
+	})
+	if err != nil || left == 0 {
+		return err
+	}
+	s.storesSessionKeys.Store(true)
+	return errors.Join(errStoresSessionKeys, s.destroyAlone(ctx, func(w *worker) error {
+		for range 2 { // removing one half may change the handle of the other
+			half, err := w.anyHalf(id)
+			if err != nil || half == 0 {
+				return err
+			}
+			if err := w.remove(half); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+// anyHalf returns the private key with an id, or else the public key, or else 0.
+func (w *worker) anyHalf(id hsm.ObjectID) (pkcs11.ObjectHandle, error) {
+	found, err := w.search(id[:])
+	for _, h := range slices.Concat(found.private, found.public) {
+		if bytes.Equal(h.id, id[:]) { // do not rely on the token's search before destroying
+			return h.handle, nil
+		}
+	}
+	return 0, err
 }
 
 // withoutRecovery hides a device error from the lane. A token that has no session keys, or no session

@@ -24,6 +24,7 @@
  *   ownhandles    a handle is valid only in the session that found the object
  *   writing       C_OpenSession gives read-write sessions only
  *   nosession     C_GenerateKeyPair makes no key that ends with its session
+ *   stored        C_GenerateKeyPair stores every key on the token, whatever is asked
  *   deny          C_GetAttributeValue says false for this attribute type
  *   deny2         and for this one
  *   calls         the module appends the names of the logins, ends and message parts it sees,
@@ -323,6 +324,14 @@ static word C_GenerateKeyPair(ARGS)
 		for (i = 0; i < f; i++)
 			if (private[i].type == 1 && !*(unsigned char *)private[i].value) /* CKA_TOKEN */
 				return 0x13; /* CKR_ATTRIBUTE_VALUE_INVALID */
+	if (number("", "stored", &ignored)) {
+		for (i = 0; i < f; i++)
+			if (private[i].type == 1) /* CKA_TOKEN */
+				private[i].value = &yes;
+		for (i = 0; i < d; i++)
+			if (((struct attribute *)c)[i].type == 1)
+				((struct attribute *)c)[i].value = &yes;
+	}
 	if (number("", "weak", &ignored))
 		for (i = 0; i < f; i++) {
 			if (private[i].type == 0x103) /* CKA_SENSITIVE */
