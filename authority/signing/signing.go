@@ -119,6 +119,10 @@ type Request struct {
 	// Renews is the certificate whose key authenticated the request, if it has no other credential.
 	Renews *lifecycle.Certificate
 
+	// KIDPrefix is set if the caller requires one key pair, and has checked that this node holds it.
+	// The request is then never left to a node with another one.
+	KIDPrefix string
+
 	use     state.Use
 	version uint64      // to sign with; 0 = the active one
 	needs   access.Verb // that a caller needs for state.BeforeActive; "" = the node itself asks

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
@@ -36,15 +37,30 @@ func (s *Signer) checkSpeed(j *job) error {
 	if s.BetterNode == nil || !s.queue.Failing() {
 		return nil
 	}
-	key, version := j.right.Key.ID, j.right.Version
-	better := s.BetterNode(func(n *lifecycle.Node) bool {
-		i := j.view.Instance(key, version.Number, n.ID)
-		return i != nil && i.MaySign(version) && n.SealedFor(key) == nil
-	})
+	now := lifecycle.Instant(s.Clock().UnixMilli())
+	better := s.BetterNode(func(n *lifecycle.Node) bool { return j.canMoveTo(n, now) })
 	if better == nil {
 		return nil
 	}
 	refusal := authority.Refuse(state.KeystoreUnavailable, "try another node, such as "+better.Name,
 		"the key store of %s is too slow to sign within %v: nothing was signed", j.right.Node.Name, j.limit)
 	return fmt.Errorf("%w: %w: %w", ErrTooSlow, signqueue.ErrNotSent, refusal)
+}
+
+// canMoveTo reports whether n has a key pair that can stand in for this node's, with any certificate
+// that the request needs.
+func (j *job) canMoveTo(n *lifecycle.Node, now lifecycle.Instant) bool {
+	v, key, version := j.view, j.right.Key.ID, j.right.Version
+	i := v.Instance(key, version.Number, n.ID)
+	if i == nil || !i.MaySign(version) || n.SealedFor(key) != nil || !strings.HasPrefix(i.KID, j.KIDPrefix) {
+		return false
+	}
+	if j.use == state.ForAnybody {
+		return i.Certified(now)
+	}
+	if v.CACert(key, version.Number, j.right.Node.ID) == nil {
+		return true
+	}
+	ca := v.CACert(key, version.Number, n.ID)
+	return ca != nil && v.RevokedInChain(ca) == nil
 }

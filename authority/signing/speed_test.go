@@ -1,15 +1,21 @@
 package signing_test
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/hsm/hsmtest"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 func TestSlowKeyStoreLeavesRequestsToABetterNode(t *testing.T) {
@@ -63,4 +69,42 @@ func TestSlowKeyStoreLeavesRequestsToABetterNode(t *testing.T) {
 			t.Error("did not try the node's own work")
 		}
 	})
+}
+
+func TestRequestStaysUnlessAnotherKeyPairCanServeIt(t *testing.T) {
+	l := ledgertest.New(t)
+	nodes := ledgertest.Genesis(t, l, "n1", "node2")
+	key := command.CreateKey{Name: "tls", Purpose: lifecycle.ForCertificate, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "r",
+		Policy: lifecycle.DefaultPolicy(lifecycle.ForCertificate, lifecycle.ES256)}
+	for _, n := range nodes {
+		key.Instances = append(key.Instances, command.Intent{Node: n, CKAID: ledgertest.CKAID(string(n))})
+	}
+	slices.SortFunc(key.Instances, func(a, b command.Intent) int { return cmp.Compare(a.Node, b.Node) })
+	l.Must(t, &command.CreateIssuer{Key: key, Of: lifecycle.ExternalIssuer, Terms: lifecycle.DefaultIssuerTerms(lifecycle.ExternalIssuer, "tls")})
+	root := pkitest.Root(t, "root")
+	var certify []*command.BindCACert
+	for _, n := range nodes {
+		subject := "tls " + n.Short()
+		ca := root.Issuing(t, subject)
+		l.Must(t, &command.BindInstance{Key: "tls", Version: 1, Node: n, CKAID: ledgertest.CKAID(string(n)), SPKI: ca.Cert.RawSubjectPublicKeyInfo, KID: ca.KID, Driver: "soft"})
+		certify = append(certify, &command.BindCACert{Issuer: "tls", Version: 1, Node: n, DER: ca.Cert.Raw, Subject: subject, Above: [][]byte{root.Cert.Raw}})
+	}
+	l.Must(t, certify[0])
+	l.Must(t, &command.ActivateVersion{Key: "tls", Version: 1, Early: true, Comment: "test"})
+	moves := func(use state.Use, kid string) bool {
+		return signing.CanMoveTo(l.View(), signing.Request{Key: "tls", KIDPrefix: kid}, use, nodes[0], nodes[1])
+	}
+	if moves(state.ForCaller, "") {
+		t.Error("left a request to a node without a CA certificate")
+	}
+	l.Must(t, certify[1])
+	if !moves(state.ForCaller, "") {
+		t.Error("kept a request that the other node can serve")
+	}
+	if moves(state.ForCaller, l.View().Instance("tls", 1, nodes[0]).KID) {
+		t.Error("left a request for this node's key pair to another one")
+	}
+	if moves(state.ForAnybody, "") {
+		t.Error("left a timestamp to a key pair without a certificate")
+	}
 }

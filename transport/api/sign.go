@@ -30,7 +30,7 @@ func init() {
 
 // signRequest returns the request in the form of the signer.
 func (c *call) signRequest() signing.Request {
-	return signing.Request{Caller: c.caller, ID: c.requestID, Key: c.name(), ReceivedAt: c.receivedAt}
+	return signing.Request{Caller: c.caller, ID: c.requestID, Key: c.name(), ReceivedAt: c.receivedAt, KIDPrefix: c.signsWith.kid}
 }
 
 func (c *call) signBytes(in *wire.SignRequest) (any, error) {
