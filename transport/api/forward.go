@@ -74,7 +74,7 @@ func (c *call) cannotCatchUp(f ledger.Freshness) bool {
 func (c *call) connectedNodes(code wire.Code) string {
 	leaderless := c.Service.Ledger().Leadership().Leader == ""
 	cutOff := code == wire.NotLeader || code == wire.IsStale || (code == wire.Behind && leaderless)
-	elsewhere := c.route.kind == change || (c.route.kind == read && !c.route.local)
+	elsewhere := c.route.kind == change || c.route.kind == entry || (c.route.kind == read && !c.route.local)
 	if !cutOff || !elsewhere || c.Connected == nil || len(c.r.Header[headerForwarded]) > 0 {
 		return ""
 	}

@@ -115,7 +115,9 @@ func TestCutOffNodeListsConnectedNodes(t *testing.T) {
 		{"POST", wire.PathKeys, createCI, nil, wire.NotLeader, connected},
 		{"GET", wire.PathKeys, nil, nil, wire.IsStale, connected},
 		{"GET", wire.PathKeys, nil, []string{wire.HeaderMinIndex, "100000"}, wire.Behind, connected},
-		{"GET", wire.PathAudit, nil, nil, wire.IsStale, ""}, // another node has another journal
+		{"GET", wire.PathAudit, nil, nil, wire.IsStale, ""},   // another node has another journal
+		{"GET", wire.PathLogHead, nil, nil, wire.IsStale, ""}, // and another key
+		{"POST", wire.PathChallenge, wire.ChallengeRequest{Principal: "admin"}, nil, wire.NotLeader, connected},
 		{"POST", signCIPath, signHello, []string{wire.HeaderMinIndex, "100000"}, wire.Behind, ""},
 	} {
 		r := n.ask("admin", c.method, c.path, c.body, c.header...)

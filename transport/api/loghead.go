@@ -6,7 +6,7 @@ import (
 )
 
 func init() {
-	declare(reading[wire.LogHead]("log.head", wire.PathLogHead, "Get this node's signature over the log's first events", (*call).signLogHead, wire.QuerySize))
+	declare(reading[wire.LogHead]("log.head", wire.PathLogHead, "Get this node's signature over the log's first events", (*call).signLogHead, wire.QuerySize).aboutThisNode())
 }
 
 func (c *call) signLogHead() (any, error) {
