@@ -43,7 +43,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 		}, consoleSSO{d}, time.Now)
 		pages = &consoleRelay{local: pages, self: d.node.NodeID(), view: d.node.View, peers: peers}
 	}
-	d.traffic = &trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers, impaired: d.impaired}
+	d.traffic.Store(&trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers, impaired: d.impaired})
 	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, TestTokens: d.testTokenCollector(), Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
 		ForwardTransport: peers,
 		Connected:        newConnectedNodes(d.node.NodeID(), d.node.View, peers).addrs,
@@ -193,13 +193,13 @@ func (d *Daemon) readyFor(what string) error {
 		if err := d.node.CheckCaughtUp(); err != nil {
 			return err
 		}
-		return d.traffic.check()
+		return d.traffic.Load().check()
 	case transport.ReadyForHealthy:
 		if err := cmp.Or(d.node.CheckCaughtUp(), d.checkHealthy()); err != nil {
 			return err
 		}
 		if d.readyFor(transport.ReadyForSign) == nil {
-			d.traffic.discardSearch()
+			d.traffic.Load().discardSearch()
 		}
 		return nil
 	case transport.ReadyForFresh:

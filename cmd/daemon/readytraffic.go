@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -164,14 +166,26 @@ func probeReady(ctx context.Context, peers http.RoundTripper, n *lifecycle.Node,
 	return resp.StatusCode
 }
 
+// betterNode is trafficCheck.betterNode. Peers can relay requests before the listeners have started.
+func (d *Daemon) betterNode(suitable func(*lifecycle.Node) bool) *lifecycle.Node {
+	if c := d.traffic.Load(); c != nil {
+		return c.betterNode(suitable)
+	}
+	return nil
+}
+
 // checkHealthy returns why requests fail on this node, although it may hold a lease.
 func (d *Daemon) checkHealthy() error {
+	return whyUnhealthy(d.signer.Speed(), d.node.Disk(), d.node.Leadership().Leader)
+}
+
+func whyUnhealthy(keyStore signing.Speed, disk cluster.DiskReport, leader lifecycle.NodeID) error {
 	switch {
-	case d.signer.Speed().Failing:
+	case keyStore.Failing:
 		return errors.New("the key store of this node is too slow")
-	case d.node.Disk().Failing:
+	case disk.Failing:
 		return errors.New("the disk of this node is too slow")
-	case d.node.Leadership().Leader == "":
+	case leader == "":
 		return errors.New("this node has no leader")
 	}
 	return nil

@@ -1,12 +1,16 @@
 package daemon
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync/atomic"
 	"testing"
 
+	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -117,5 +121,62 @@ func TestNodesNeverStepBackForEachOther(t *testing.T) {
 	check.discardSearch()
 	if err := check.check(); err != nil {
 		t.Errorf("the node still steps back: %v", err)
+	}
+}
+
+// nodeCondition is what decides the readiness of one node.
+type nodeCondition struct {
+	name     string
+	keyStore signing.Speed
+	disk     cluster.DiskReport
+	leader   lifecycle.NodeID
+	noLease  error
+	works    bool
+}
+
+func (c nodeCondition) unhealthy() error { return whyUnhealthy(c.keyStore, c.disk, c.leader) }
+
+// conditionProbes responds to /readyz for the node at each API address.
+type conditionProbes map[string]nodeCondition
+
+func (p conditionProbes) RoundTrip(r *http.Request) (*http.Response, error) {
+	c, values, status := p[r.URL.Host], r.URL.Query()["for"], http.StatusOK
+	if (slices.Contains(values, "sign") && c.noLease != nil) || (slices.Contains(values, "healthy") && c.unhealthy() != nil) {
+		status = http.StatusServiceUnavailable
+	}
+	return &http.Response{StatusCode: status, Body: http.NoBody}, nil
+}
+
+func TestTrafficPoolInEveryMixOfFaults(t *testing.T) {
+	l := ledgertest.New(t)
+	ids := ledgertest.GenesisIn(t, l, command.MaxFormat, "n1", "node2", "node3")
+	for i, id := range ids {
+		addrs := l.View().Node(id).Addrs
+		addrs.API = fmt.Sprintf("127.0.0.%d:7401", i+1)
+		l.Must(t, &command.UpdateNode{ID: id, Addrs: addrs, MaxFormat: command.MaxFormat})
+	}
+	leader := ids[0]
+	conditions := []nodeCondition{
+		{name: "healthy", leader: leader, works: true},
+		{name: "merely slow", leader: leader, keyStore: signing.Speed{Slow: true}, disk: cluster.DiskReport{Slow: true}, works: true},
+		{name: "failing key store", leader: leader, keyStore: signing.Speed{Slow: true, Failing: true}},
+		{name: "failing disk", leader: leader, disk: cluster.DiskReport{Slow: true, Failing: true}},
+		{name: "no leader"},
+		{name: "no lease", leader: leader, noLease: errors.New("no lease")},
+	}
+	n := len(conditions)
+	for i := range n * n * n {
+		mix := []nodeCondition{conditions[i%n], conditions[i/n%n], conditions[i/n/n]}
+		peers := conditionProbes{}
+		for at, id := range ids {
+			peers[l.View().Node(id).Addrs.API] = mix[at]
+		}
+		anyWorks := slices.ContainsFunc(mix, func(c nodeCondition) bool { return c.works })
+		for at, own := range mix {
+			check := trafficCheck{self: ids[at], view: l.View, peers: peers, impaired: func() error { return cmp.Or(own.unhealthy(), own.noLease) }}
+			if err := check.check(); (err != nil) != (anyWorks && !own.works) {
+				t.Errorf("node %d of %s, %s, %s: got %v", at+1, mix[0].name, mix[1].name, mix[2].name, err)
+			}
+		}
 	}
 }

@@ -88,7 +88,7 @@ type Daemon struct {
 	caches    caches
 	api       *api.API
 	members   *discovery.Service
-	traffic   *trafficCheck
+	traffic   atomic.Pointer[trafficCheck]
 	seals     *seal.List
 	reserve   *disk.Reserve // used by start and then by tendSpace, with the problem that was last logged
 	full      atomic.Bool   // the disk is full and the reserve is released
