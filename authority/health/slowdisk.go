@@ -20,7 +20,7 @@ type DiskSpeed struct {
 func (p *problems) slowDisks(failing bool) {
 	for _, n := range p.Members() {
 		h := p.Known.Nodes[n.ID]
-		if h.State == unreachable || !h.Disk.Slow || h.Disk.Failing != failing {
+		if h.missing() || !h.Disk.Slow || h.Disk.Failing != failing {
 			continue
 		}
 		severity, effect := warning, "which delays its requests"
@@ -28,7 +28,7 @@ func (p *problems) slowDisks(failing bool) {
 		if failing {
 			effect = "so its requests fail"
 		}
-		if n.ID == p.Leader {
+		if n.ID == p.topology().leader {
 			effect = "which delays changes on all nodes, because it leads"
 			if failing {
 				severity, effect = critical, "so requests fail on all nodes, because it leads"
@@ -47,6 +47,6 @@ func (p *problems) slowDisks(failing bool) {
 // diskDelaysLease reports whether disk_slow explains why a node has no lease. A lease needs both the
 // leader and the node to have applied the newest entries.
 func (p *problems) diskDelaysLease(n *lifecycle.Node) bool {
-	leader := p.Known.Nodes[p.Leader]
-	return p.Known.Nodes[n.ID].Disk.Failing || (leader.Disk.Failing && leader.State != unreachable)
+	leader := p.Known.Nodes[p.topology().leader]
+	return p.Known.Nodes[n.ID].Disk.Failing || (leader.Disk.Failing && !leader.missing())
 }

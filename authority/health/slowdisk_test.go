@@ -25,3 +25,15 @@ func TestSlowDiskIsNoticeUntilRequestsFail(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowLeaderIsNamedBehindBrokenLink(t *testing.T) {
+	w := newSite(t)
+	w.sever([]int{w.leader}, []int{2})
+	s := w.status(2)
+	leader := s.Known.Nodes[w.ids[w.leader]]
+	leader.Disk = failingDisk
+	s.Known.Nodes[w.ids[w.leader]] = leader
+	if got := lines(s); !matches(got, `^disk_slow node1: .*because it leads`) {
+		t.Errorf("got %q", got)
+	}
+}
