@@ -56,6 +56,7 @@ type member struct {
 	snapshotDelay atomic.Int64 // how long its next own snapshot takes
 	delays        syncDelays
 	diskLie       atomic.Pointer[DiskReport] // what it reports instead of its measurements
+	editReport    atomic.Pointer[func(*Report)]
 
 	mu     sync.Mutex
 	reason error // why it stopped by itself

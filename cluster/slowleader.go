@@ -44,6 +44,7 @@ const (
 const (
 	leadsAlone        = "it is the only voter"
 	leadsTolerably    = "it only hands over once a sync takes 500ms"
+	leadsRecovering   = "its latest sync was fast"
 	leadsUnmeasured   = "it is still measuring the other voters"
 	leadsUnreported   = "the other voters do not report their audit volumes until the upgrade is complete"
 	leadsNoMajority   = "too few voters are running and fast enough to elect another leader"
@@ -124,6 +125,8 @@ func (n *Node) fasterVoter(ctx context.Context) (next *lifecycle.Node, why strin
 		return nil, leadsAlone
 	case !needsHandOver(own):
 		return nil, leadsTolerably
+	case !own.Suspect: // if all disks have just recovered, the followers' timings show it before the median does
+		return nil, leadsRecovering
 	case auditOnly && !reportsDisks(v): // they may all be slow, and their timings would not show it
 		return nil, leadsUnreported
 	case auditOnly && own.SlowFor < auditGrace:

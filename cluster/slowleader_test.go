@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -76,6 +77,9 @@ func (s delayedStable) SetUint64(key []byte, value uint64) error {
 func (m *member) falsifyReport(r *Report) {
 	if lie := m.diskLie.Load(); lie != nil {
 		r.Disk = *lie
+	}
+	if edit := m.editReport.Load(); edit != nil {
+		(*edit)(r)
 	}
 }
 
@@ -212,6 +216,143 @@ func TestAllSlowNeverHandOver(t *testing.T) {
 		}
 		l.keepWriting(2 * time.Second)
 		l.wantStay(leader, leadsNoMajority)
+	})
+}
+
+// TestCommonRecoveryCausesNoHandOver: the leader's typical time falls later than the followers' timings.
+func TestCommonRecoveryCausesNoHandOver(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l, leader := newDiskLab(t, 3, command.Format8)
+		for _, m := range l.all() {
+			m.delays.set(700*time.Millisecond, 0)
+		}
+		l.keepWriting(900 * time.Millisecond)
+		time.Sleep(15 * time.Second)
+		for _, m := range l.all() {
+			m.delays.set(0, 0)
+		}
+		l.wantStay(leader, "")
+	})
+}
+
+func TestHealthyIdleLeaderAppendsNoBarrier(t *testing.T) {
+	forFormats(t, func(t *testing.T, format uint64) {
+		l, leader := newDiskLab(t, 3, format)
+		l.preferRegionOf(leader, l.others(leader)[0])
+		l.wantStay(leader, "")
+		timing := &leader.node.Load().slowLeader
+		timing.mu.Lock()
+		defer timing.mu.Unlock()
+		if !timing.barrierAt.IsZero() {
+			t.Errorf("it appended a barrier at %s", timing.barrierAt)
+		}
+	})
+}
+
+func TestReadyToLead(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l, leader := newDiskLab(t, 3, command.Format9)
+		n, voter := leader.node.Load(), l.others(leader)[0]
+		server := voter.node.Load().serverID
+		var writes sync.WaitGroup
+		for range 50 {
+			writes.Go(func() {
+				for range catchUpGap/50 + 1 {
+					if _, err := leader.proposeAt(t.Context(), n, l.joinToken()); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		writes.Wait()
+		for name, edit := range map[string]func(*Report){
+			"is on probation":   func(r *Report) { r.Probation = "test" },
+			"has a full disk":   func(r *Report) { r.DiskFull = true },
+			"lags":              func(r *Report) { r.Index = 1 },
+			"is not verified":   func(r *Report) { r.Verified = false },
+			"has a wrong clock": func(r *Report) { r.WallMS -= time.Minute.Milliseconds() },
+			"has a slow disk":   func(r *Report) { r.Disk.Slow = true },
+			"suspects its disk": func(r *Report) { r.Disk.Suspect = true },
+			"omits its disk":    func(r *Report) { r.Disk = DiskReport{} },
+		} {
+			voter.editReport.Store(&edit)
+			time.Sleep(2 * l.refresh)
+			if n.readyToLead(server, true) {
+				t.Errorf("a voter that %s is ready", name)
+			}
+			voter.editReport.Store(nil)
+			time.Sleep(2 * l.refresh)
+			if !n.readyToLead(server, true) {
+				t.Fatalf("a voter that no longer %s is not ready", name)
+			}
+		}
+		n.transferFailedAt.Store(new(time.Now().Add(time.Hour)))
+		if n.readyToLead(server, true) {
+			t.Error("a voter is ready although a failed transfer may occupy its queue")
+		}
+		n.transferFailedAt.Store(nil)
+		voter.stop()
+		time.Sleep(clockHeardFor + time.Second)
+		if n.readyToLead(server, false) {
+			t.Error("a stopped voter is ready")
+		}
+		if n.reachesElectors(t.Context(), voter.id, nil, 0) {
+			t.Error("a voter that does not respond reaches the others")
+		}
+		voter.start()
+		demoted := l.others(leader)[1]
+		l.must(&command.SetNodeRoles{ID: demoted.id, Signer: true})
+		if n.readyToLead(demoted.node.Load().serverID, false) {
+			t.Error("a voter that is being demoted is ready")
+		}
+	})
+}
+
+func TestFastVoters(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		l, leader := newDiskLab(t, 3, command.Format9)
+		n, voter := leader.node.Load(), l.others(leader)[0]
+		server := voter.node.Load().serverID
+		entries := &raft.AppendEntriesRequest{Entries: []*raft.Log{{}}}
+		record := func(request *raft.AppendEntriesRequest, took time.Duration, stored bool) {
+			sent := time.Now()
+			time.Sleep(took)
+			n.transport.appends.record(server, request, sent, stored)
+		}
+		var since time.Time
+		want := func(what string, own time.Duration, wantFast bool) {
+			t.Helper()
+			fast, _ := n.fastVoters(own, since)
+			if _, got := fast[voter.id]; got != wantFast {
+				t.Errorf("%s: fast = %t", what, got)
+			}
+		}
+		since = time.Now()
+		want("only earlier timings", time.Second, false)
+		record(&raft.AppendEntriesRequest{}, ms, true)
+		want("a request without entries", time.Second, false)
+		record(entries, 180*ms, true)
+		want("five times faster", 900*ms, true)
+		want("less than three times faster", 500*ms, false)
+		record(entries, ms, false)
+		want("rejected entries", time.Second, false)
+		record(entries, ms, true)
+		want("rejected entries before the last", time.Second, false)
+		record(entries, maxVoterSync+ms, true)
+		want("too slow to vote", 4*time.Second, false)
+		record(entries, ms, true)
+		want("too slow before the last", 4*time.Second, false)
+		record(entries, ms, true)
+		want("two fast timings", time.Second, true)
+		voter.editReport.Store(new(func(r *Report) { r.Probation = "test" }))
+		time.Sleep(2 * l.refresh)
+		want("on probation", time.Second, false)
+		voter.editReport.Store(nil)
+		time.Sleep(2 * l.refresh)
+		voter.stop()
+		time.Sleep(clockHeardFor + time.Second)
+		want("stopped", time.Second, false)
 	})
 }
 
