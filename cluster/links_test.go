@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -92,6 +93,51 @@ func testSurveyRelaysReports(t *testing.T) {
 	if s := leader.node.Load().Survey(t.Context()); !s.Silent[far.id] || s.Relayed[far.id] {
 		t.Errorf("a node that has just stopped: silent %v, relayed %v", s.Silent, s.Relayed)
 	}
+}
+
+// TestManyOpenConfirmationsAreNoLinkFailure: under load, rounds follow each other faster than a far voter responds.
+func TestManyOpenConfirmationsAreNoLinkFailure(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		leader := l.leader()
+		n, far := leader.node.Load(), l.others(leader)[0]
+		for range maxOpen {
+			n.peers.ask(far.id)
+		}
+		time.Sleep(warmEvery + time.Second)
+		if k := leader.linkTo(far); k.State != LinkUp {
+			t.Errorf("got %+v, want a link that is up", k)
+		}
+	})
+}
+
+func TestRelaySharesRequests(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		followers := l.others(l.leader())
+		relay, asker, target := followers[0], followers[1], l.join()
+		token, _ := l.write()
+		l.awaitRow(token, relay, target)
+		before := l.network.questions(relay)
+		var surveys sync.WaitGroup
+		for range 2 * maxOpen {
+			surveys.Go(func() {
+				resp, err := relay.node.Load().HandleConfirm(t.Context(), asker.id, ConfirmReq{Leader: asker.id, Relay: []lifecycle.NodeID{target.id}})
+				if err != nil || resp.Term != 0 || len(resp.Relayed) != 1 {
+					t.Errorf("got term %d and %d reports: %v", resp.Term, len(resp.Relayed), err)
+				}
+			})
+		}
+		surveys.Wait()
+		if sent := l.network.questions(relay) - before; sent > maxOpen/4 { // it also sends its own requests
+			t.Errorf("the relay sent %d requests", sent)
+		}
+		target.stop()
+		time.Sleep(relay.node.Load().relayAfter())
+		if got := relay.node.Load().relayReports(t.Context(), []lifecycle.NodeID{target.id}); len(got) > 0 {
+			t.Error("the report of a stopped node is still relayed")
+		}
+	})
 }
 
 func TestPeerThatAcceptsNoConnections(t *testing.T) {

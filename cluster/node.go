@@ -119,6 +119,7 @@ type Node struct {
 	raftStarted atomic.Bool  // raft is set; the transport starts earlier
 	trips       trips
 	links       *links
+	relays      relayFetches
 	freshest    atomic.Pointer[readPoint]
 	synced      chan struct{} // closed when freshest is first set
 	syncedOnce  sync.Once

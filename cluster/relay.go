@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -12,32 +14,32 @@ import (
 // A node that does not respond is either stopped or behind a broken link. To find out which, a
 // survey asks other nodes to fetch its report, as SWIM's indirect probes do.
 
-// maxRelays limits how many nodes a survey asks to do so.
-const maxRelays = 7
+const (
+	maxRelays = 7 // nodes that a survey asks to do so
+	// maxRelayed limits the reports in one response. In a cluster of 50 nodes each has 10 KB, and a
+	// response may have 256 KB.
+	maxRelayed = 16
+)
 
 // relayAfter is how long a survey waits for direct responses before it asks for relayed ones, and
 // how long a relay waits in turn. Both fit into the survey's round.
 func (n *Node) relayAfter() time.Duration { return n.pace().round / 3 }
 
-// chooseRelays returns the trusted nodes that have responded, voters first, and the members that
-// have not.
+// chooseRelays returns the trusted nodes that have responded, and the members that have not. Voters
+// come first in both.
 func (n *Node) chooseRelays(members []*lifecycle.Node, answers map[lifecycle.NodeID]answer) (relays, missing []lifecycle.NodeID) {
-	var replicas []lifecycle.NodeID
-	for _, m := range members {
+	votersFirst := func(a, b *lifecycle.Node) int { return cmp.Compare(truth(b.Voter), truth(a.Voter)) }
+	for _, m := range slices.SortedStableFunc(slices.Values(members), votersFirst) {
 		switch a, done := answers[m.ID]; {
 		case !done || a.err != nil:
 			missing = append(missing, m.ID)
-		case m.Distrusted():
-		case m.Voter:
+		case !m.Distrusted():
 			relays = append(relays, m.ID)
-		default:
-			replicas = append(replicas, m.ID)
 		}
 	}
 	if len(missing) == 0 {
 		return nil, nil
 	}
-	relays = append(relays, replicas...)
 	return relays[:min(len(relays), maxRelays)], missing
 }
 
@@ -73,27 +75,58 @@ func (n *Node) relayReports(ctx context.Context, ids []lifecycle.NodeID) (report
 	if len(ids) == 0 {
 		return nil
 	}
-	// Too short to count as a measurement of the link.
-	ctx, cancel := context.WithTimeout(ctx, n.relayAfter())
-	defer cancel()
-	var (
-		asked sync.WaitGroup
-		mu    sync.Mutex // protects reports
-	)
+	ids = ids[:min(len(ids), maxRelayed)]
+	var fetches []*relayFetch
 	for _, m := range n.otherMembers() {
-		if !slices.Contains(ids, m.ID) {
-			continue
+		if slices.Contains(ids, m.ID) {
+			fetches = append(fetches, n.fetchForRelay(ctx, m.ID))
 		}
-		asked.Go(func() {
-			resp, err := n.askPeer(ctx, m.ID, ConfirmReq{Network: true})
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			reports = append(reports, resp.Report)
-		})
 	}
-	asked.Wait()
+	for _, f := range fetches {
+		<-f.done
+		if f.err == nil {
+			reports = append(reports, f.report)
+		}
+	}
 	return reports
+}
+
+// relayFetches has the latest request to each member. Surveys share it, so that the load on a member
+// does not depend on how many nodes ask for its report, or how often.
+type relayFetches struct {
+	mu sync.Mutex
+	by map[lifecycle.NodeID]*relayFetch
+}
+
+// relayFetch is one request for a report. The result is written before done is closed.
+type relayFetch struct {
+	began  time.Duration
+	done   chan struct{}
+	report Report
+	err    error
+}
+
+// fetchForRelay starts a request to a member, unless one has begun within relayAfter.
+func (n *Node) fetchForRelay(ctx context.Context, id lifecycle.NodeID) *relayFetch {
+	now, limit := n.Elapsed(), n.relayAfter()
+	n.relays.mu.Lock()
+	defer n.relays.mu.Unlock()
+	maps.DeleteFunc(n.relays.by, func(_ lifecycle.NodeID, f *relayFetch) bool { return now-f.began >= limit })
+	if f := n.relays.by[id]; f != nil {
+		return f
+	}
+	if n.relays.by == nil {
+		n.relays.by = map[lifecycle.NodeID]*relayFetch{}
+	}
+	f := &relayFetch{began: now, done: make(chan struct{})}
+	n.relays.by[id] = f
+	go func() {
+		defer close(f.done)
+		// Too short to count as a measurement of the link.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+		defer cancel()
+		resp, err := n.askPeer(ctx, id, ConfirmReq{Network: true})
+		f.report, f.err = resp.Report, err
+	}()
+	return f
 }

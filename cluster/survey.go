@@ -190,12 +190,9 @@ func (n *Node) probe(ctx context.Context, id lifecycle.NodeID, network bool) (Re
 	return resp.Report, err
 }
 
-// askPeer sends a ConfirmReq that has no term.
+// askPeer sends a ConfirmReq that has no term. Its callers limit their own concurrency. They do not
+// share maxOpen with confirmations, which reach that limit whenever a busy leader has a far voter.
 func (n *Node) askPeer(ctx context.Context, id lifecycle.NodeID, req ConfirmReq) (ConfirmResp, error) {
-	if !n.peers.ask(id) {
-		return ConfirmResp{}, context.DeadlineExceeded // it has too many unanswered questions
-	}
-	defer n.peers.asked(id)
 	req.Nonce, req.Leader = rand.Text(), n.ID
 	req.Leaderless = n.Leadership().Leader == "" && n.links.isServing() && n.sharesLinks()
 	resp, err := n.Peers.Confirm(ctx, id, req)
