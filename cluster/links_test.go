@@ -140,6 +140,23 @@ func TestRelaySharesRequests(t *testing.T) {
 	})
 }
 
+// TestLeaderForwardsNoUnexpectedFields: released followers would reject the response, and get no lease.
+func TestLeaderForwardsNoUnexpectedFields(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l, leader := newDiskLab(t, 3, command.Format8)
+		liar := l.others(leader)[0]
+		liar.editReport.Store(new(func(r *Report) {
+			r.Disk.SyncUS, r.Network = 1, &NetworkReport{}
+			r.KeyStore.SignUS, r.KeyStore.Slow, r.KeyStore.Failing = 1, true, true
+		}))
+		time.Sleep(3 * l.refresh)
+		r := reportOf(l.others(leader)[1].node.Load().Status(), liar)
+		if r.Node != liar.id || r.Disk != (DiskReport{}) || r.Network != nil || r.KeyStore.SignUS != 0 || r.KeyStore.Slow || r.KeyStore.Failing {
+			t.Errorf("the leader forwarded %+v", r)
+		}
+	})
+}
+
 func TestPeerThatAcceptsNoConnections(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		l := newCluster(t, 3)

@@ -142,6 +142,12 @@ func (n *Node) HandleReadIndex(ctx context.Context, from lifecycle.NodeID, req R
 // hear records a node's report. The time of transmission makes its clock reading slightly
 // wrong, by much less than the limits for which it is used.
 func (n *Node) hear(r Report) {
+	// The leader forwards the report to all nodes, and released ones reject a response with these fields.
+	r.Network = nil
+	if !reportsDisks(n.View()) {
+		r.Disk = DiskReport{}
+		r.KeyStore.SignUS, r.KeyStore.Slow, r.KeyStore.Failing = 0, false, false
+	}
 	n.peers.hear(r, n.Elapsed())
 	n.noteRejection(r)
 }
