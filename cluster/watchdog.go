@@ -83,7 +83,7 @@ func NewWatchdog(limit time.Duration, now func() time.Time, exit func(reason str
 func (w *Watchdog) Begin(name string) uint64 { return w.begin(name, w.limit) }
 
 // beginLong is Begin for a call with several syncs, which must not make a slow disk look hung. If the
-// disk of a leader hangs meanwhile, its next entry still ends the process within the usual limit.
+// disk of a leader hangs meanwhile, its next entry usually ends the process within the shorter limit.
 func (w *Watchdog) beginLong(name string) uint64 { return w.begin(name, longCallFactor*w.limit) }
 
 func (w *Watchdog) begin(name string, limit time.Duration) uint64 {
