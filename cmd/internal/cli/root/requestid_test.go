@@ -17,7 +17,9 @@ func TestUserLearnsRequestID(t *testing.T) {
 		code    int
 		want    string // in stderr, followed by the ID
 	}{
-		"verbose":     {"--verbose", func(w http.ResponseWriter) { clitest.Respond(w, wire.Operation{Reached: wire.Committed, Complete: true}) }, 0, "request_id="},
+		"verbose": {"--verbose", func(w http.ResponseWriter) {
+			clitest.Respond(w, wire.Operation{Reached: wire.Committed, Complete: true})
+		}, 0, "request_id="},
 		"unavailable": {"", clitest.RespondError(wire.KeystoreLocked), 3, "request ID: "},
 		"terminal":    {"-o text", clitest.RespondError(wire.KeystoreLocked), 3, "Request ID: "},
 	} {
