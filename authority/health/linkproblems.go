@@ -159,10 +159,11 @@ func (p *problems) flappingLinks() {
 // lacksLeader reports whether other nodes have a leader and this one has none.
 func (p *problems) lacksLeader(t Topology) bool { return p.Leader == "" && t.hasLeader() }
 
-// leaderElsewhere reports that this node lacks the leader that others have, unless a broken link or
-// entries_lost explains it.
+// leaderElsewhere reports that this node lacks the leader that others have, unless a broken link,
+// entries_lost or disk_slow explains it.
 func (p *problems) leaderElsewhere(t Topology) {
-	if t.separates(p.Self, t.leader) || p.Known.Nodes[p.Self].Storage.Lost != nil {
+	self := p.Known.Nodes[p.Self]
+	if t.separates(p.Self, t.leader) || self.Storage.Lost != nil || self.Disk.Failing {
 		return
 	}
 	leader, hint := "the leader", "if it has just started, wait some seconds; otherwise check its log, and the network to the leader: routes, firewall rules for the node port, and the MTU"

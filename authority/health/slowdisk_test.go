@@ -37,3 +37,19 @@ func TestSlowLeaderIsNamedBehindBrokenLink(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// TestSlowDiskExplainsMissingLeader: a former leader needs several syncs before it can follow the next one.
+func TestSlowDiskExplainsMissingLeader(t *testing.T) {
+	w := newSite(t)
+	s := w.status(2)
+	self := s.Known.Nodes[s.Self]
+	s.Leader, self.Network.Leader = "", ""
+	if got := lines(s); !matches(got, `^cut_off node3`) {
+		t.Errorf("with a fast disk: %q", got)
+	}
+	self.Disk = failingDisk
+	s.Known.Nodes[s.Self] = self
+	if got := lines(s); matches(got, `^cut_off`) || !matches(got, `^disk_slow node3`) {
+		t.Errorf("with a slow disk: %q", got)
+	}
+}
