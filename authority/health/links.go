@@ -245,6 +245,8 @@ func (s Status) countsForQuorum(id lifecycle.NodeID) bool {
 		return s.Known.Reachable[id]
 	case s.cutOff(t, id):
 		return false
+	case t.leader == s.Self: // whatever others hear of the voter
+		return s.Known.Reachable[id]
 	case s.Known.Nodes[t.leader].Network == nil && s.Known.Nodes[id].LeaderLost:
 		return false
 	}

@@ -174,8 +174,12 @@ func (w *site) judge(self int) (wrong []string) {
 	}
 	expect(false, `^no_leader|^no_quorum|^cut_off|election|chancery recover`)
 	expect(!w.reaches(self, w.leader), `cut off from the leader.*until then, use n`)
-	if q, want := s.Quorum(), w.votersReachedBy(w.leader); q.Reachable != want || q.CanLose != want-3 {
+	q, want := s.Quorum(), w.votersReachedBy(w.leader)
+	if q.Reachable != want || q.CanLose > want-3 || (q.CanLose < want-3 && w.followersReachEachOther()) {
 		wrong = append(wrong, fmt.Sprintf("quorum %+v, but the leader reaches %d voters", q, want))
+	}
+	if w.reaches(self, w.leader) { // otherwise it may lack the reports of both ends of a link
+		wrong = append(wrong, w.judgeSurvival(s)...)
 	}
 	return wrong
 }

@@ -88,9 +88,16 @@ func (p *problems) regionsHoldingQuorum(regions []string) {
 	}
 	meanwhile := slices.DeleteFunc(now.dependsOn(regions), func(region string) bool { return slices.Contains(always, region) })
 	if len(meanwhile) > 0 && now.spare() >= 0 && p.Leader != "" { // otherwise no_quorum or no_leader is reported
-		absent := now.filter(func(v voter) bool { return !v.counts }).names()
-		p.add(warning, codeRegionHoldsQuorum, "", "postpone maintenance on other voters; chancery node wait "+absent[0],
-			"without %s, %s", shortList(absent), now.describeDependence(meanwhile))
+		hint := "postpone maintenance on other voters"
+		var causes []string
+		if absent := now.filter(func(v voter) bool { return !v.counts }).names(); len(absent) > 0 {
+			hint += "; chancery node wait " + absent[0]
+			causes = append(causes, "without "+shortList(absent))
+		}
+		if links := now.describeBrokenLinks(); links != "" {
+			causes = append(causes, "while "+links)
+		}
+		p.add(warning, codeRegionHoldsQuorum, "", hint, "%s, %s", strings.Join(causes, " and "), now.describeDependence(meanwhile))
 	}
 }
 
@@ -108,7 +115,7 @@ func (p *problems) spreadVotersHint(healthy voterSet, region string, regions []s
 		best := slices.MinFunc(candidates, func(a, b *lifecycle.Node) int { return len(healthy.in(a.Region)) - len(healthy.in(b.Region)) })
 		hint = "give a vote to another region: chancery node promote " + best.Name + " --voter --plan"
 	}
-	elsewhere := voter{&lifecycle.Node{Region: "not " + region}, true}
+	elsewhere := voter{node: &lifecycle.Node{Region: "not " + region}, counts: true}
 	if local := healthy.in(region); len(local) > 1 && append(slices.Clone(healthy), elsewhere).afterLossOf(region) == QuorumLost {
 		hint += ", and then take one from " + region + ": chancery node demote " + local[len(local)-1].node.Name + " --plan"
 	}

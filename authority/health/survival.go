@@ -12,7 +12,21 @@ import (
 type voter struct {
 	node   *lifecycle.Node
 	counts bool // it helps to commit entries
+
+	separated []lifecycle.NodeID // the nodes to which its link is broken, in either direction
 }
+
+func (s Status) voterOf(t Topology, n *lifecycle.Node, counts bool) voter {
+	v := voter{node: n, counts: counts}
+	for _, other := range s.View.Nodes() {
+		if t.separates(n.ID, other.ID) {
+			v.separated = append(v.separated, other.ID)
+		}
+	}
+	return v
+}
+
+func (v voter) isSeparatedFrom(other voter) bool { return slices.Contains(v.separated, other.node.ID) }
 
 // voterSet is a present or planned set of voters. Its methods are the only place that works out
 // which failures the quorum survives.
@@ -20,9 +34,10 @@ type voterSet []voter
 
 // voters returns the present voters, sorted by name.
 func (s Status) voters() (set voterSet) {
+	t := s.Topology()
 	for _, n := range s.Members() {
 		if n.Voter {
-			set = append(set, voter{n, s.helpsToCommit(n.ID)})
+			set = append(set, s.voterOf(t, n, s.helpsToCommit(n.ID)))
 		}
 	}
 	return set
@@ -58,13 +73,58 @@ func (set voterSet) counting() int { return len(set.filter(func(v voter) bool { 
 
 func (set voterSet) needed() int { return len(set)/2 + 1 }
 
-// spare returns how many more voters can fail. It is negative if there is no quorum.
-func (set voterSet) spare() int { return set.counting() - set.needed() }
+// votesWithinReach returns, for each counting voter, the number of votes that it could get as a
+// leader, largest first. The numbers differ only if links between those voters are broken.
+func (set voterSet) votesWithinReach() (votes []int) {
+	for _, v := range set {
+		if v.counts {
+			votes = append(votes, set.counting()-set.filter(v.isSeparatedFrom).counting())
+		}
+	}
+	slices.Sort(votes)
+	slices.Reverse(votes)
+	return votes
+}
 
-// allCounting returns the set as it is without any outage.
+// canCollect reports whether some voter can get the given number of votes.
+func (set voterSet) canCollect(needed int) bool {
+	votes := set.votesWithinReach()
+	return len(votes) > 0 && votes[0] >= needed
+}
+
+// spare returns how many more voters can fail, or -1 if there is no quorum. With broken links it is
+// a lower bound: it assumes that the best connected voters fail, and that each costs the best
+// remaining one a vote.
+func (set voterSet) spare() int {
+	spare := -1
+	for failed, votes := range set.votesWithinReach() {
+		if votes-failed >= set.needed() {
+			spare = failed
+		}
+	}
+	return spare
+}
+
+// describeBrokenLinks returns a clause about the broken links between counting voters, or "".
+func (set voterSet) describeBrokenLinks() string {
+	var pairs []string
+	for i, v := range set {
+		for _, other := range set[i+1:] {
+			if v.counts && other.counts && v.isSeparatedFrom(other) {
+				pairs = append(pairs, v.node.Name+" and "+other.node.Name)
+			}
+		}
+	}
+	if len(pairs) == 0 {
+		return ""
+	}
+	return "the link is down between " + shortList(pairs)
+}
+
+// allCounting returns the set as it is without any outage or broken link.
 func (set voterSet) allCounting() (healthy voterSet) {
 	for _, v := range set {
-		healthy = append(healthy, voter{v.node, true})
+		healthy = append(healthy, voter{node: v.node, counts: true})
 	}
 	return healthy
 }
@@ -85,11 +145,12 @@ const (
 
 // afterLossOf says whether the quorum survives the loss of every node in a region.
 func (set voterSet) afterLossOf(region string) QuorumOutcome {
-	atRisk := set.filter(func(v voter) bool { return mayBeIn(v.node.Region, region) })
+	certainSurvivors := set.filter(func(v voter) bool { return !mayBeIn(v.node.Region, region) })
+	possibleSurvivors := set.filter(func(v voter) bool { return v.node.Region != region })
 	switch {
-	case atRisk.counting() <= set.spare():
+	case certainSurvivors.canCollect(set.needed()):
 		return QuorumKept
-	case set.in(region).counting() > set.spare():
+	case !possibleSurvivors.canCollect(set.needed()):
 		return QuorumLost
 	}
 	return QuorumUnknown

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -252,6 +253,80 @@ func TestForecastNamesAbsentVoters(t *testing.T) {
 	const want = "while node5 is stopped, the cluster has no quorum, which stops all changes and signing (2 of 5 voters available, 3 needed; node3 is down, node4 is drained)"
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// hasQuorumWithout reports whether some voter reaches a majority after more nodes have stopped.
+func (w site) hasQuorumWithout(fails func(i int) bool) bool {
+	for i := range siteNodes {
+		w.stopped[i] = w.stopped[i] || fails(i)
+	}
+	for i := range siteVoters {
+		if w.votersReachedBy(i) > siteVoters/2 {
+			return true
+		}
+	}
+	return false
+}
+
+func (w *site) followersReachEachOther() bool {
+	for a := range siteVoters {
+		for b := range siteVoters {
+			if w.reaches(w.leader, a) && w.reaches(w.leader, b) && !w.reaches(a, b) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// judgeSurvival returns the failures that s calls survivable, and that leave no quorum.
+func (w *site) judgeSurvival(s health.Status) (wrong []string) {
+	canLose := s.Quorum().CanLose
+	for set := range uint(1) << siteVoters {
+		if bits.OnesCount(set) <= canLose && !w.hasQuorumWithout(func(i int) bool { return set>>i&1 == 1 }) {
+			wrong = append(wrong, fmt.Sprintf("it can lose %d voters, but not the set %05b", canLose, set))
+		}
+	}
+	for _, region := range s.Regions() {
+		if region.QuorumAfterLoss == health.QuorumKept && !w.hasQuorumWithout(func(i int) bool { return siteRegions[i] == region.Name }) {
+			wrong = append(wrong, "it does not survive the loss of "+region.Name)
+		}
+	}
+	return wrong
+}
+
+// The leader in us reaches everyone, but eu and ap could elect no successor.
+func TestSurvivorsMustReachEachOther(t *testing.T) {
+	w := newSite(t)
+	w.sever([]int{2, 3}, []int{4})
+	s := w.status(0)
+	if q := s.Quorum(); q.Reachable != 5 || q.CanLose != 1 {
+		t.Errorf("the quorum is %+v", q)
+	}
+	const notice = `^region_holds_quorum : while the link is down between node3 and node5, node4 and node5, losing us would cost the quorum`
+	if got := lines(s); !matches(got, notice) {
+		t.Errorf("no match of %q in %q", notice, got)
+	}
+	w.stopped[1] = true
+	for _, change := range []health.VoterChange{health.DrainAndStop, health.Remove, health.Demote} {
+		got := w.status(0).Forecast(change, w.View().Node(w.ids[0]))
+		if !got.LosesQuorum || !strings.Contains(got.Warning, "node2 is down; the link is down between node3 and node5") {
+			t.Errorf("change %d: got %+v", change, got)
+		}
+	}
+}
+
+// A link to a node that has just started does not count as broken yet.
+func TestLeaderCountsOnlyVotersThatRespond(t *testing.T) {
+	w := newSite(t)
+	w.stopped[1] = true
+	w.sever([]int{0}, []int{2})
+	s := w.status(0)
+	s.Known.Nodes[w.ids[2]].Network.Serving = time.Second
+	s.Known.Nodes[w.ids[2]].Network.Links = nil
+	if got := s.Forecast(health.Demote, w.View().Node(w.ids[4])); !got.LosesQuorum {
+		t.Errorf("got %+v", got)
 	}
 }
 

@@ -63,6 +63,9 @@ func (s Status) Forecast(change VoterChange, n *lifecycle.Node) Forecast {
 	if absent := s.describeAbsent(after, change, n); absent != "" {
 		details += "; " + absent
 	}
+	if links := after.describeBrokenLinks(); links != "" {
+		details += "; " + links
+	}
 	return Forecast{LosesQuorum: after.spare() < 0, Warning: fmt.Sprintf("%s, %s (%s)", change.condition(n.Name), text, details)}
 }
 
@@ -81,7 +84,7 @@ func (s Status) votersAfter(change VoterChange, n *lifecycle.Node) voterSet {
 		set = set.filter(func(v voter) bool { return v.node.ID != n.ID })
 	case Promote:
 		// Known.Reachable lists only the present voters.
-		set = append(set, voter{n, s.Known.Outages(s.View)[n.ID] != Unreachable && !s.refusesToVote(n.ID)})
+		set = append(set, s.voterOf(s.Topology(), n, s.Known.Outages(s.View)[n.ID] != Unreachable && !s.refusesToVote(n.ID)))
 	}
 	return set
 }
