@@ -226,10 +226,10 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 			return Result{}, err
 		}
 		reads = append(reads, grantReads...)
+		if err := req.checkRead(v, body); err != nil {
+			return Result{}, err
+		}
 		if req.Read != "" {
-			if !compose.MatchesRead(req.Read, body, req.visibleBase(v, body)) {
-				return Result{}, Refuse(state.PreconditionFailed, "run the command again", "the object has changed since the request was built from it")
-			}
 			reads = append(reads, v.BaseReads(body)...) // Apply rejects the entry if the object changes meanwhile
 		}
 		if attempt < maxPlans-1 { // a node that keeps changing must not block an emergency replacement
@@ -250,8 +250,7 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		if d, ok := body.(*command.ScheduleDestroy); ok && !d.Cancel { // the waiting period starts at the cluster's time, which can be later than the plan's
 			d.DestroyAt = max(d.DestroyAt, max(at, v.Clock()).Add(v.Key(d.Key).Policy.DestroyWait))
 		}
-		cmd := &command.Command{Body: body, Header: command.Header{At: at, Actor: req.Caller.Principal, Person: req.Caller.Person, PersonSub: req.Caller.PersonSub, Node: s.ledger.NodeID(),
-			RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads, Source: req.Caller.RecordedSource(v)}}
+		cmd := &command.Command{Body: body, Header: s.headerOf(v, req, at, reads)}
 		if o, fence = state.Preview(v, cmd); o.Code == state.ApprovalRequired || o.Code == state.NotEnoughApprovers && req.BreakGlass != "" {
 			if waits = o.Detail; req.BreakGlass != "" {
 				waits = ""
@@ -313,6 +312,20 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		}
 	}
 	return r, o.Err()
+}
+
+// checkRead refuses a change that the caller built from values that have changed since.
+func (r Request) checkRead(v *state.View, body command.Body) error {
+	if r.Read != "" && !compose.MatchesRead(r.Read, body, r.visibleBase(v, body)) {
+		return Refuse(state.PreconditionFailed, "run the command again", "the object has changed since the request was built from it")
+	}
+	return nil
+}
+
+// headerOf returns the header of a caller's command, without the signature.
+func (s *Service) headerOf(v *state.View, req Request, at lifecycle.Instant, reads []command.RowRef) command.Header {
+	return command.Header{At: at, Actor: req.Caller.Principal, Person: req.Caller.Person, PersonSub: req.Caller.PersonSub, Node: s.ledger.NodeID(),
+		RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads, Source: req.Caller.RecordedSource(v)}
 }
 
 // recordOutcome records how a change ended. The decision is already on the disk, so nobody

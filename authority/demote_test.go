@@ -41,6 +41,9 @@ func TestDemoteNode(t *testing.T) {
 			t.Errorf("plan for %s: %v", name, err)
 		}
 	}
+	outdated := as("admin")
+	outdated.Read = "another digest"
+	code(t, demote(outdated, "node2"), "precondition_failed")
 	f.full = true
 	if err := demote(as("admin"), "node2"); !errors.Is(err, authority.ErrFull) {
 		t.Errorf("with a full disk: got %v", err)
@@ -78,6 +81,16 @@ func TestUnsignedDemotionLeavesRaftAlone(t *testing.T) {
 		if _, err := s.DemoteNode(ctx, as(ledgertest.Admin), n.Name, quorumRemains); !errors.As(err, new(*authority.SignatureNeeded)) || len(m.calls) > 0 {
 			t.Errorf("%s: got %v, and Raft got %q", n.Name, err, m.calls)
 		}
+	}
+}
+
+func TestDemotionIsSignedForPerson(t *testing.T) {
+	_, nodes, _, s := newSignedVoters(t)
+	req := as(ledgertest.Admin)
+	req.Caller.Person = "corp/ann@example.com"
+	_, err := s.DemoteNode(ctx, req, nodes[2].Name, quorumRemains)
+	if needed, ok := errors.AsType[*authority.SignatureNeeded](err); !ok || needed.Change.Person != req.Caller.Person {
+		t.Errorf("got %#v", err)
 	}
 }
 

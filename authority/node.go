@@ -332,8 +332,10 @@ func (s *Service) nodeChange(ctx context.Context, req Request, name string, make
 // checkBeforeServers returns why Apply would reject a change, including a missing signature. Raft's
 // configuration must not change for an entry that is then rejected.
 func (s *Service) checkBeforeServers(v *state.View, req Request, body command.Body, refs []command.RowRef) error {
-	trial := &command.Command{Body: body, Header: command.Header{At: s.Now(), Actor: req.Caller.Principal, Node: s.ledger.NodeID(), Reads: refs,
-		RequestID: req.RequestID, RequestDigest: req.Digest[:]}}
+	if err := req.checkRead(v, body); err != nil {
+		return err
+	}
+	trial := &command.Command{Body: body, Header: s.headerOf(v, req, s.Now(), refs)}
 	if o, _ := state.Preview(v, trial); !o.OK() {
 		return o.Err()
 	}
