@@ -34,10 +34,6 @@ type RecoverOptions struct {
 	EvidenceDir string // may also have data directories of other nodes
 
 	Plan bool // change nothing, but check that Key may authorize the recovery
-
-	// MayBeRunning is called with RecoveryPlan.MayBeRunning, if there are such nodes, before anything
-	// changes. An error cancels the recovery. It may be nil.
-	MayBeRunning func(cluster string, nodes []string) error
 }
 
 func (o *RecoverOptions) planOnly() bool { return o.Plan || o.Key == nil }
@@ -296,12 +292,6 @@ func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) 
 		plan.Repeat, plan.SignedChanges = !r.Held && !o.NothingWithdrawn, s.View.Cluster().Settings.RequiresSignatures()
 		plan.countKeys(s.View, r.HoldsAll)
 		return plan, nil
-	}
-	if len(silent) > 0 && o.MayBeRunning != nil {
-		if err := o.MayBeRunning(plan.Cluster, silent); err != nil {
-			return plan, err
-		}
-		now = time.Now() // the user may have taken long
 	}
 	before := !o.OthersStopped.IsZero() && !o.OthersStopped.After(plan.Fenced)
 	begin.Held = !o.NothingWithdrawn && !before

@@ -28,9 +28,8 @@ func NewCmdRecover() *cmdutil.Command {
 			This node becomes the cluster's only member. The other nodes must stay off. Use --plan
 			first to see which changes may be lost.
 
-			Nodes that time out may be running behind a network partition. Make sure that they are
-			stopped, or the cluster splits. In that case, the command warns, and on a terminal it
-			asks for confirmation.
+			The command warns about nodes that time out, because they may be running behind a network
+			partition. Make sure that they are stopped, or the cluster splits.
 
 			With --others-stopped, you can specify when the last of the other nodes stopped. The
 			time must be accurate to the second. If this node was in contact with the leader until
@@ -54,7 +53,6 @@ func NewCmdRecover() *cmdutil.Command {
 				"resume signing immediately; use only if this node has every revocation and suspension"),
 			cmdutil.Bool("without-guard",
 				"do not check whether the data directory was restored from an old copy"),
-			cmdutil.YesFlag(),
 		},
 		Mutates:  true,
 		Sentence: "Recovered cluster {name}",
@@ -99,26 +97,29 @@ func runRecover(s *cmdutil.Session) error {
 		return err
 	}
 	o.Evidence, o.EvidenceDir = evidence(s, conf.Backup.Dir), s.String("evidence")
-	o.MayBeRunning = func(cluster string, nodes []string) error { return confirmStopped(s, cluster, nodes) }
 	plan, err := daemon.Recover(s.Ctx, conf, o, errorLog(s))
 	if err != nil {
 		return err
 	}
+	s.WarnAlways(partitionWarnings(plan))
 	restoreArchives(s, conf, "", plan)
 	v := recoveryView(plan, s.Format, hasAdminKey(s))
 	v.Summary = recoverySummary(s, plan, v)
 	return s.Print(v)
 }
 
-// confirmStopped warns about nodes that may be running. It never stops a script, because a machine
-// that is lost for good times out too.
-func confirmStopped(s *cmdutil.Session, cluster string, nodes []string) error {
-	s.WarnAlways([]string{"connections to " + strings.Join(nodes, ", ") + " time out or fail instead of being refused, so they may be running behind a network partition. " +
-		"If so, recovering splits the cluster, and both sides sign. Make sure that they are stopped first"})
-	if !s.Interactive() {
+// partitionWarnings is about the nodes that may be running. They are no reason for a prompt or a
+// refusal: a machine that is lost for good times out too, and scripts may run on a terminal.
+func partitionWarnings(p daemon.RecoveryPlan) []string {
+	if len(p.MayBeRunning) == 0 {
 		return nil
 	}
-	return s.Confirm("Recover only if you know that they are stopped", cluster)
+	next := "Make sure that they are stopped first"
+	if p.Done {
+		next = "Make sure that they are stopped before you start this node"
+	}
+	return []string{"connections to " + strings.Join(p.MayBeRunning, ", ") + " time out or fail instead of being refused, so they may be running behind a network partition. " +
+		"If so, recovering splits the cluster, and both sides sign. " + next}
 }
 
 // recoverySummary keeps every line of the view but the first, because each describes a possible

@@ -28,3 +28,15 @@ func TestRestorePlanGivesNextSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestPartitionWarnings(t *testing.T) {
+	if got := partitionWarnings(daemon.RecoveryPlan{Gone: []string{"n2"}}); len(got) > 0 {
+		t.Errorf("n2 refuses connections: got %q", got)
+	}
+	for done, want := range map[bool]string{false: "stopped first", true: "before you start this node"} {
+		got := strings.Join(partitionWarnings(daemon.RecoveryPlan{MayBeRunning: []string{"n2", "n3"}, Done: done}), "\n")
+		if !strings.Contains(got, "n2, n3") || !strings.HasSuffix(got, want) {
+			t.Errorf("done %t: got %q", done, got)
+		}
+	}
+}
