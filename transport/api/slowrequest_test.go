@@ -82,3 +82,13 @@ func TestWaitsAreNotLatency(t *testing.T) {
 	timer, _ = leader.timed("admin", "GET", wire.PathEvents+"?kind=key.destroyed&wait="+hold.String(), "")
 	check("events", timer)
 }
+
+func TestWaitForTestedIsNotLatency(t *testing.T) {
+	c := newEdgeCluster(t)
+	op := c.revoke(c.pki.IssueClient(1, "a.test"))
+	c.report(c.download(c.pki.Root.KID), nil)
+	timer, w := c.timed("admin", "GET", testedPath(op), "")
+	if times := timer.Stop(); w.Code != accepted || times[requesttime.Excluded] == 0 {
+		t.Errorf("status %d, with the times %v", w.Code, times)
+	}
+}

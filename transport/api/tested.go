@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -34,6 +35,7 @@ func (c *call) showTested(kind command.Kind, stored *state.Operation) (*wire.Ope
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.hold)
 	defer cancel()
+	defer requesttime.Begin(ctx, requesttime.Excluded).End()
 	c.counters.Held.Inc()
 	defer c.counters.Held.Dec()
 	for {
