@@ -413,7 +413,10 @@ func promoteNode(s *cmdutil.Session) error {
 	p := wire.Promote{Voter: s.Bool("voter"), Signer: s.Bool("signer")}
 	declinesVote := s.IsSet("voter") && !p.Voter
 	if !p.Voter && !p.Signer {
-		p = wire.Promote{Voter: !declinesVote, Signer: true}
+		p = wire.Promote{Voter: !declinesVote, Signer: !s.IsSet("signer")}
+	}
+	if !p.Voter && !p.Signer {
+		return cmdutil.Usagef("--voter=false and --signer=false leave no role to give; to take a vote away, run: chancery node demote %s", s.Arg(0))
 	}
 	var warnings []string
 	if declinesVote {
