@@ -246,6 +246,31 @@ func TestRegionNotices(t *testing.T) {
 	}
 }
 
+func TestRoutineDrain(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		cluster model
+		change  health.VoterChange
+		want    bool
+	}{
+		{"three voters", votersIn("us", "us", "us"), health.DrainAndStop, true},
+		{"three regions", votersIn("us", "us", "eu", "eu", "ap"), health.DrainAndStop, true},
+		{"two voters", votersIn("us", "us"), health.DrainAndStop, false},
+		{"another voter is down", votersIn("us", "us", "us", "us", "us").without(2), health.DrainAndStop, false},
+		{"a demotion", votersIn("us", "us", "us"), health.Demote, false},
+	} {
+		w := tt.cluster.world(t)
+		if got := w.input().Forecast(tt.change, w.View().Node(w.nodes[0])); got.Routine != tt.want || got.Warning == "" {
+			t.Errorf("%s: got %+v", tt.name, got)
+		}
+	}
+	w := newSite(t)
+	w.sever([]int{2}, []int{4})
+	if got := w.status(0).Forecast(health.DrainAndStop, w.View().Node(w.ids[1])); got.Routine || got.Warning == "" {
+		t.Errorf("with a broken link: got %+v", got)
+	}
+}
+
 func TestForecastNamesAbsentVoters(t *testing.T) {
 	w := votersIn("us", "us", "eu", "eu", "ap").without(2).world(t)
 	w.drain(3)

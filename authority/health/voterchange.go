@@ -36,6 +36,10 @@ func (c VoterChange) condition(node string) string {
 type Forecast struct {
 	LosesQuorum bool
 	Warning     string // "" if a voter is spare, and the quorum depends on the same regions as before
+
+	// Routine is set for a drain that keeps the quorum while all other voters work. Its Warning is
+	// true of every maintenance.
+	Routine bool
 }
 
 // Forecast compares the voters before and after a change to n. s.View must be the state before the
@@ -60,13 +64,18 @@ func (s Status) Forecast(change VoterChange, n *lifecycle.Node) Forecast {
 		text = after.describeDependence(needed)
 	}
 	details := after.describeCount()
-	if absent := s.describeAbsent(after, change, n); absent != "" {
+	absent, links := s.describeAbsent(after, change, n), after.describeBrokenLinks()
+	if absent != "" {
 		details += "; " + absent
 	}
-	if links := after.describeBrokenLinks(); links != "" {
+	if links != "" {
 		details += "; " + links
 	}
-	return Forecast{LosesQuorum: after.spare() < 0, Warning: fmt.Sprintf("%s, %s (%s)", change.condition(n.Name), text, details)}
+	return Forecast{
+		LosesQuorum: after.spare() < 0,
+		Warning:     fmt.Sprintf("%s, %s (%s)", change.condition(n.Name), text, details),
+		Routine:     change == DrainAndStop && after.spare() >= 0 && absent == "" && links == "",
+	}
 }
 
 // votersAfter returns the voters after a change to n.

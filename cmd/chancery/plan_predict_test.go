@@ -158,6 +158,24 @@ var sentences = map[string]func(p *prediction, m []string){
 	`node (\S+) would lose its vote, and stay a member`:    func(p *prediction, m []string) { p.facts.set(false, "node %s votes", m[1]) },
 	`node (\S+) would return to service`:                   func(p *prediction, m []string) { p.facts.set(lifecycle.Member, "node %s", m[1]) },
 
+	`while (\S+) is stopped, the quorum has no spare voter, .* \((\d+) of (\d+) voters available, (\d+) needed\)`: func(p *prediction, m []string) {
+		p.checks = append(p.checks, func(after *observation) {
+			var voters, others int
+			for _, n := range after.nodes {
+				if !slices.Contains(n.Roles, "voter") {
+					continue
+				}
+				voters++
+				if n.Name != m[1] {
+					others++
+				}
+			}
+			if want := []string{strconv.Itoa(others), strconv.Itoa(voters), strconv.Itoa(voters/2 + 1)}; !slices.Equal(m[2:], want) {
+				p.ts.Fatalf("the plan counts %q voters, want %q", m[2:], want)
+			}
+		})
+	},
+
 	// Without a prediction, a fact must stay the same.
 	`no public key of \S+ would leave the JWKS now|\S+ would pass its gate only after the rotation is resumed`: func(*prediction, []string) {},
 

@@ -163,10 +163,11 @@ func (c *call) promoteNode(req authority.Request, in *wire.Promote) (any, error)
 	}
 	before := c.Service.View()
 	r, err := c.Service.PromoteNode(c.r.Context(), req, c.name(), in.Voter, in.Signer)
-	if err == nil && in.Voter {
-		c.warnAboutQuorum(&r, before, health.Promote)
+	out, err := c.operation(requested{subject: c.name()}, r, err)
+	if in.Voter {
+		c.addForecast(out, before, health.Promote)
 	}
-	return c.operation(requested{subject: c.name()}, r, err)
+	return out, err
 }
 
 // demoteNode refuses to leave the voters without a quorum: Raft would adopt the new configuration,
@@ -175,15 +176,12 @@ func (c *call) demoteNode(req authority.Request, _ *wire.Demote) (any, error) {
 	var forecast health.Forecast
 	r, err := c.Service.DemoteNode(c.r.Context(), req, c.name(), func(v *state.View, n *lifecycle.Node) error {
 		forecast = c.forecast(v, health.Demote, n)
-		if forecast.LosesQuorum && !req.DryRun {
+		if forecast.LosesQuorum {
 			return authority.Refuse(state.NotReady, "bring the missing voters back, or demote them first: chancery status", "nothing was changed: %s", forecast.Warning)
 		}
 		return nil
 	})
-	switch {
-	case forecast.LosesQuorum:
-		r.Warnings = append(r.Warnings, "the command would fail: "+forecast.Warning)
-	case forecast.Warning != "":
+	if forecast.Warning != "" {
 		r.Warnings = append(r.Warnings, forecast.Warning)
 	}
 	return c.operation(requested{subject: c.name()}, r, err)
@@ -197,10 +195,9 @@ func (c *call) quarantineNode(req authority.Request, in *wire.Quarantine) (any, 
 	if in.Drain != 0 {
 		before := c.Service.View()
 		r, err := c.Service.DrainNode(c.r.Context(), req, c.name(), in.Reason, in.Drain)
-		if err == nil {
-			c.warnAboutQuorum(&r, before, health.DrainAndStop)
-		}
-		return c.operation(a, r, err)
+		out, err := c.operation(a, r, err)
+		c.addForecast(out, before, health.DrainAndStop)
+		return out, err
 	}
 	if in.Release {
 		a.verb = "node release"
@@ -212,10 +209,10 @@ func (c *call) quarantineNode(req authority.Request, in *wire.Quarantine) (any, 
 func (c *call) removeNode(req authority.Request, in *wire.RemoveNode) (any, error) {
 	before := c.Service.View()
 	r, err := c.Service.RemoveNode(c.r.Context(), req, authority.RemoveSpec{Node: c.name(), Reason: in.Reason, Lost: in.Lost, Compromised: in.Compromised, Patience: c.hold})
-	if err == nil {
-		c.warnAboutQuorum(&r, before, health.Remove)
-	}
 	out, err := c.operation(requested{subject: c.name(), comment: in.Reason}, r, err)
+	if req.DryRun || !in.Compromised { // the revocations that follow must not wait for a silent node
+		c.addForecast(out, before, health.Remove)
+	}
 	if op, ok := out.(*wire.Operation); ok {
 		lost(op, c.lossOf(before, before.NodeByName(c.name()), nil))
 	}

@@ -58,11 +58,8 @@ func (in *incident) containment() (actions []action) {
 			description += " and its CA from the bundle"
 		}
 		actions = append(actions, action{removeNode, n.Name, description, func() ([]string, error) {
-			op, err := in.c.RemoveNode(in.s.Ctx, n.ID, in.removal())
-			if err != nil {
-				return nil, err
-			}
-			return op.Warnings, nil
+			_, err := in.c.RemoveNode(in.s.Ctx, n.ID, in.removal())
+			return in.planWarnings, err
 		}})
 	}
 	// This precedes the listing of certificates, which a later successor would escape.
