@@ -53,9 +53,9 @@ func TestTimerOfSigningRequest(t *testing.T) {
 	if len(records) != 2 || records[0].RequestID != id || records[1].RequestID != id {
 		t.Errorf("got %+v, want the intent and the release", records)
 	}
-	refused(t, n.ask("signer", "GET", path+id, nil), wire.Denied)
-	refused(t, n.ask("auditor", "GET", path, nil), wire.Invalid)
-	refused(t, n.ask("auditor", "GET", path+id[:8], nil), wire.Invalid)
+	_ = refused(t, n.ask("signer", "GET", path+id, nil), wire.Denied)
+	_ = refused(t, n.ask("auditor", "GET", path, nil), wire.Invalid)
+	_ = refused(t, n.ask("auditor", "GET", path+id[:8], nil), wire.Invalid)
 }
 
 func TestWaitsAreNotLatency(t *testing.T) {
