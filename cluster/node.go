@@ -136,6 +136,7 @@ type Node struct {
 	leaseGrants leaseGrants
 	fences      fences
 	probation   probation
+	confirmed   atomic.Pointer[confirmedTerm]
 	slowLeader  slowLeader
 	unread      *guard.Log // with what a guard is compared that could not be read at the start; only keepGuard uses it then
 	epochs      epochs
@@ -320,7 +321,7 @@ func (n *Node) open() (err error) {
 	if why != "" {
 		n.probation.begin(why)
 		n.Logger.Error("this node votes only once another leader has brought it up to date", "node", n.ID.Short(), "reason", n.Probation())
-		time.Sleep(2 * n.RaftTimeout) // see probation
+		time.Sleep(n.probationWait())
 	}
 	n.logs, n.fsm = logs, machine
 	n.setWriteAhead(machine.View().Cluster())

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/chancery-project/chancery/cluster/guard"
 	"github.com/chancery-project/chancery/fsm"
+	"github.com/chancery-project/chancery/fsm/ledger"
 )
 
 // A node whose data directory may be an older copy starts on probation: it gives no votes, asks for
@@ -21,7 +23,8 @@ import (
 // Probation ends when the node has applied everything that a leader had committed after the node's
 // start. That leader has a majority without this node, and so all committed entries. A former
 // leader that only this node still answers must not count. So the node waits until such a leader has
-// stepped down before it answers anybody, and a leader needs the confirmation of others.
+// stepped down before it answers anybody, and a leader needs the confirmation of others. A leader
+// that was stalled has not stepped down, so it acknowledges no write without that confirmation either.
 //
 // If the guard cannot be read at the start, for instance because its token starts later than the
 // node, the node tries again. If the log that it had at the start contains what the guard knows,
@@ -45,6 +48,37 @@ func (p *probation) reason() string {
 		return *why
 	}
 	return ""
+}
+
+// probationWait is how long a node on probation responds to no leader after its start.
+func (n *Node) probationWait() time.Duration { return 2 * n.RaftTimeout }
+
+// confirmedTerm is the last round in which a majority of the voters knew of no later term.
+type confirmedTerm struct {
+	term  uint64
+	begun time.Duration // Elapsed time
+}
+
+// checkCommit returns an error if an entry that Raft reports as committed in term may have reached
+// its majority through a node on probation that has forgotten a later term.
+//
+// Any later leader was elected after the last confirmed round began, and a node that took part in
+// that election and lost its disk responds no sooner than probationWait afterwards. Rounds run
+// several times a second, so only a leader that was stalled or cut off needs another one.
+func (n *Node) checkCommit(ctx context.Context, term uint64) error {
+	recent := n.probationWait() * 3 / 4 // the clocks of two nodes may run at different rates
+	if last := n.confirmed.Load(); last != nil && last.term == term && n.Elapsed()-last.begun < recent {
+		return nil
+	}
+	confirmed, err := n.confirm.call(ctx)
+	if err != nil {
+		// The cause is not wrapped, because ErrNotLeader would mean that the entry was not stored.
+		return fmt.Errorf("%w: the voters have not confirmed this leader: %s", ledger.ErrIndeterminate, err.Error())
+	}
+	if confirmed != term {
+		return fmt.Errorf("%w: term %d has ended", ledger.ErrIndeterminate, term)
+	}
+	return nil
 }
 
 // votes reports whether this node may take part in elections.

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/cluster/guard"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger"
 )
 
 // guarded gives all members a rollback guard and starts them again.
@@ -210,5 +212,47 @@ func testGuardOfAnotherNode(t *testing.T) {
 	}
 	if err := m.tryStart(); !errors.Is(err, errAlone) {
 		t.Errorf("its own guard was replaced by another one: %v", err)
+	}
+}
+
+// TestStalledLeaderAcknowledgesNothingThroughOldDirectory: while the leader is stuck in one sync, the
+// others elect another and commit. One of them then returns with an older data directory, which has
+// forgotten that election, and stores the stalled leader's entry.
+func TestStalledLeaderAcknowledgesNothingThroughOldDirectory(t *testing.T) {
+	simulate(t, testStalledLeaderAcknowledgesNothingThroughOldDirectory)
+}
+
+func testStalledLeaderAcknowledgesNothingThroughOldDirectory(t *testing.T) {
+	l := newCluster(t, 3)
+	l.guarded()
+	stalled := l.leader()
+	followers := l.others(stalled)
+	old, intact := followers[0], followers[1]
+	old.stop()
+	putBack := old.copyAside()
+	old.start()
+	l.awaitRow(l.joinedRow(), old)
+
+	stalled.delays.set(time.Minute, 0)
+	result := make(chan error, 1)
+	go func() {
+		_, err := stalled.propose(t.Context(), l.joinToken())
+		result <- err
+	}()
+	time.Sleep(l.timeout / 10)
+	stalled.delays.set(0, 0) // the sync that has begun continues
+	l.network.split([]*member{stalled}, followers)
+	l.awaitRow(l.rowAmong(followers...), followers...)
+
+	old.stop()
+	putBack()
+	l.network.heal()
+	l.network.split([]*member{stalled, old}, []*member{intact})
+	old.start()
+	if old.node.Load().Probation() == "" {
+		t.Fatal("the old directory is not on probation")
+	}
+	if err := <-result; !errors.Is(err, ledger.ErrIndeterminate) {
+		t.Errorf("a deposed leader's entry has the result %v, want %v", err, ledger.ErrIndeterminate)
 	}
 }

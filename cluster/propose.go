@@ -22,7 +22,8 @@ const enqueueLimit = 2 * time.Second
 // A leader that is not Ready refuses too, because it may not know all committed entries.
 func (n *Node) Propose(ctx context.Context, cmd *command.Command) (state.Outcome, error) {
 	defer requesttime.Begin(ctx, requesttime.Commit).End()
-	if !n.Leadership().Ready || n.slowLeader.transferring.Load() {
+	lead := n.Leadership()
+	if !lead.Ready || n.slowLeader.transferring.Load() {
 		return state.Outcome{}, ledger.ErrNotLeader
 	}
 	if n.View().Node(n.ID).Distrusted() && n.checkEligible(n.serverID) != nil {
@@ -57,7 +58,13 @@ func (n *Node) Propose(ctx context.Context, cmd *command.Command) (state.Outcome
 	}})
 	select {
 	case r := <-done:
-		return r.o, r.err
+		if r.err != nil {
+			return r.o, r.err
+		}
+		if err := n.checkCommit(ctx, lead.Term); err != nil {
+			return state.Outcome{}, err
+		}
+		return r.o, nil
 	case <-ctx.Done():
 		return state.Outcome{}, fmt.Errorf("%w: %w", ledger.ErrIndeterminate, ctx.Err())
 	}

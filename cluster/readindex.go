@@ -159,6 +159,7 @@ func (n *Node) hear(r Report) {
 // ctx is the node's. A round may be decided before the last voter answers. Its report is
 // still useful, so the goroutines end by themselves.
 func (n *Node) confirmRound(ctx context.Context) (uint64, error) {
+	begun := n.Elapsed()
 	term, voters := n.raft.CurrentTerm(), n.voterServers()
 	if n.raft.State() != raft.Leader {
 		return 0, ledger.ErrNotLeader
@@ -187,6 +188,7 @@ func (n *Node) confirmRound(ctx context.Context) (uint64, error) {
 	if 2*agreed <= len(voters) || n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term {
 		return 0, fmt.Errorf("%w: %d of %d voters confirm term %d", ledger.ErrNotLeader, agreed, len(voters), term)
 	}
+	n.confirmed.Store(&confirmedTerm{term: term, begun: begun})
 	if n.leaseGrants.quiet(term, since) {
 		n.fences.wake()
 	}
