@@ -94,7 +94,7 @@ var textScenarios = []struct {
 		_, _ = io.Copy(io.Discard, r.Body) // the server notices a closed connection only after the body
 		<-r.Context().Done()
 	}},
-	{"lost quorum", revoke, withoutQuorum},
+	{"lost quorum", revoke + " --request-id " + clitest.RequestID, withoutQuorum},
 	{"lost quorum", "status", withoutQuorum},
 }
 
