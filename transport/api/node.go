@@ -318,6 +318,15 @@ func nodeRolesEffects(p *planned, c *command.SetNodeRoles) {
 	if n.Voter && !c.Voter {
 		p.say("node %s would lose its vote, and stay a member", n.Name)
 	}
+	if !n.Voter && c.Voter {
+		p.say("node %s would get a vote", n.Name)
+	}
+	if !n.Signer && c.Signer {
+		p.say("node %s would become a signer, and could hold keys", n.Name)
+	}
+	if n.Voter == c.Voter && n.Signer == c.Signer {
+		p.say("node %s would keep the roles that it has", n.Name)
+	}
 }
 
 // maxListedKeys limits the key names in one line of a plan.

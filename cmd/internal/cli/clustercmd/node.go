@@ -416,13 +416,72 @@ func promoteNode(s *cmdutil.Session) error {
 		p = wire.Promote{Voter: !declinesVote, Signer: !s.IsSet("signer")}
 	}
 	if !p.Voter && !p.Signer {
-		return cmdutil.Usagef("--voter=false and --signer=false leave no role to give; to take a vote away, run: chancery node demote %s", s.Arg(0))
+		return promoteToNothing(s)
 	}
 	var warnings []string
 	if declinesVote {
 		warnings = append(warnings, "--voter=false does not take a vote away; to do that, run: chancery node demote "+s.Arg(0))
 	}
-	return operation.RunWithWarnings(s, cmdutil.WithName(s, (*client.Client).Promote, p), warnings)
+	promote := cmdutil.WithName(s, (*client.Client).Promote, p)
+	if !s.IsText() || s.Bool("plan") || !hasRoles(s, p) {
+		return operation.RunWithWarnings(s, promote, warnings)
+	}
+	// The request is still sent, because it restores a vote that Raft's configuration has lost.
+	level := s.String("wait")
+	op, err := cmdutil.Call(s, promote, operation.WaitOptions(s, level)...)
+	return operation.FinishWith(s, func(op *wire.Operation) error {
+		op.Warnings = cmdutil.MergeWarnings(op.Warnings, warnings)
+		v := operation.Result(s, op)
+		if v.Summary.Status == output.Done {
+			v.Summary.Sentence = "Node " + s.Arg(0) + " is already " + describePromotion(p) + ". Its roles did not change."
+		}
+		return s.Print(v)
+	}, op, err, level)
+}
+
+// hasRoles reports whether the node is known to have every role that p gives. The promotion itself
+// reports any error.
+func hasRoles(s *cmdutil.Session, p wire.Promote) bool {
+	n, err := readNamedNode(s)
+	if err != nil {
+		return false
+	}
+	lacksVote := p.Voter && !slices.Contains(n.Roles, "voter")
+	lacksSigning := p.Signer && !slices.Contains(n.Roles, "signer")
+	return !lacksVote && !lacksSigning
+}
+
+func readNamedNode(s *cmdutil.Session) (*wire.Node, error) {
+	c, err := s.Client()
+	if err != nil {
+		return nil, err
+	}
+	return c.Node(s.Ctx, s.Arg(0))
+}
+
+func describePromotion(p wire.Promote) string {
+	switch {
+	case !p.Signer:
+		return "a voter"
+	case !p.Voter:
+		return "a signer"
+	}
+	return "a voter and a signer"
+}
+
+// promoteToNothing succeeds without a change, because released versions accept the command line.
+// The server would refuse such a request.
+func promoteToNothing(s *cmdutil.Session) error {
+	n, err := readNamedNode(s)
+	if err != nil {
+		return err
+	}
+	op := &wire.Operation{Verb: "node promote", Subject: n.Name, Plan: s.Bool("plan"), Complete: true,
+		Warnings: []string{"--voter=false and --signer=false leave no role to give, so nothing was changed; to take a vote away, run: chancery node demote " + n.Name}}
+	v := operation.View(op)
+	v.Summary = &output.Summary{Status: output.Info, Sentence: "The roles of node " + n.Name + " did not change."}
+	v.Summary.Warn(op.Warnings...)
+	return s.Print(v)
 }
 
 func newCmdNodeDemote() *cmdutil.Command {
