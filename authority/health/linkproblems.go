@@ -208,7 +208,7 @@ func (p *problems) noQuorumHint(t Topology, q Quorum) string {
 		hint = fmt.Sprintf("check the network first: connections to %s time out or fail instead of being refused, so they may be running behind a partition; if they are stopped, %s",
 			strings.Join(silent, ", "), hint)
 	}
-	where := "this node"
+	where := p.SelfName
 	if self := p.View.Node(p.Self); self != nil && !self.Voter {
 		// A voter has the more complete log, and a read replica is the first to be cut off.
 		i := slices.IndexFunc(p.Members(), func(n *lifecycle.Node) bool { return n.Voter && p.responds(n.ID) })
@@ -218,7 +218,13 @@ func (p *problems) noQuorumHint(t Topology, q Quorum) string {
 			return hint + "; " + sealHint
 		}
 	}
-	recovery := fmt.Sprintf("if they are lost for good, on %s: chancery recover --gone %s --plan", where, strings.Join(q.silent, ","))
+	var others []string // a recovery keeps one node, so it also gives up those that run
+	for _, n := range p.Members() {
+		if n.Name != where {
+			others = append(others, n.Name)
+		}
+	}
+	recovery := fmt.Sprintf("if they are lost for good, stop every remaining node, and run on %s: chancery recover --gone %s --plan", where, strings.Join(others, ","))
 	if len(silent) > 0 {
 		recovery += ", but first make sure that they are stopped, or the cluster splits and both sides sign"
 	}

@@ -145,7 +145,7 @@ func (w *site) judge(self int) (wrong []string) {
 	for a := range siteNodes {
 		name := siteName(a)
 		if w.hears(self, a) {
-			expect(false, `^node_unreachable `+name+`|start [^;]*`+name+`|--gone [^ ]*`+name+`|^no_lease `+name)
+			expect(false, `^node_unreachable `+name+`|start [^;]*`+name+`|^no_lease `+name)
 		}
 		if w.stopped[a] {
 			expect(true, `^node_unreachable `+name+`: `+name+` does not answer`)
@@ -266,7 +266,9 @@ func TestLinkMessages(t *testing.T) {
 		}},
 		{name: "one outage", not: `link_`, change: func(s *health.Status) { setLink(s, 2, 4, health.Link{State: health.LinkUp, Flaps: 1}) }},
 		{name: "isolated replica", self: 5, some: []int{5}, others: []int{0, 1, 2, 3, 4}, want: `^no_leader .*partition`, not: `chancery recover`},
-		{name: "replica beside a voter", self: 5, some: []int{2, 5}, others: []int{0, 1, 3, 4}, want: `on node3: chancery recover`},
+		{name: "minority region", self: 0, some: []int{0, 1}, others: []int{2, 3, 4, 5},
+			want: `of node3, node4, node5; .*stop every remaining node, and run on node1: chancery recover --gone node2,node3,node4,node5,node6 --plan`, not: `region_holds_quorum`},
+		{name: "replica beside a voter", self: 5, some: []int{2, 5}, others: []int{0, 1, 3, 4}, want: `on node3: chancery recover --gone node1,node2,node4,node5,node6 `},
 		{name: "no leader yet", self: 2, want: `^cut_off node3: node3 is cut off from the leader node1`, not: `no_leader|link_down`, change: func(s *health.Status) {
 			s.Leader, s.Known.Nodes[s.Self].Network.Leader = "", ""
 		}},

@@ -151,7 +151,7 @@ var ruleCases = []ruleCase{
 	{"node_keys_pending", nil, func(w *world) { w.activeKey(0, 1) }},
 
 	// Voters.
-	{"no_quorum", critical(cluster, "", "start 1 more of node2; if they are lost for good, on this node: chancery recover --gone node2 --plan"), func(w *world) {
+	{"no_quorum", critical(cluster, "", "start 1 more of node2; if they are lost for good, stop every remaining node, and run on n1: chancery recover --gone node2,node3 --plan"), func(w *world) {
 		w.promote(1)
 		w.down = []int{1}
 	}},

@@ -196,9 +196,8 @@ type Quorum struct {
 func (s Status) Quorum() Quorum {
 	set := s.voters()
 	q := Quorum{Voters: len(set), CanLose: max(0, set.spare())}
-	for _, n := range s.View.Nodes() {
+	for _, n := range s.Members() {
 		switch {
-		case n.Status == lifecycle.Removed:
 		case !n.Voter:
 			if n.Status == lifecycle.Member {
 				q.spare = append(q.spare, n.Name)
