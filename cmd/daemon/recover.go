@@ -272,7 +272,7 @@ func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) 
 	}
 	alive, silent := probeMembers(ctx, s.View.Cluster().ID, gone, dialMember)
 	if len(alive) > 0 {
-		return plan, fmt.Errorf("recover: %s answers. Start this node: with a majority there is nothing to recover. If that node must not come back, switch its machine off first", strings.Join(alive, " and "))
+		return plan, runningMembersError(s.View.Voters(), s.ID, alive)
 	}
 	now := time.Now()
 	begin := &command.BeginEpoch{Epoch: s.View.Cluster().Epoch + 1, Incarnation: disk.NewIncarnation(), Base: s.Last}
@@ -281,6 +281,7 @@ func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) 
 		begin.Gone = append(begin.Gone, n.ID)
 		plan.Gone = append(plan.Gone, n.Name)
 	}
+	slices.Sort(plan.Gone)
 	if c := p.dir.Complete(); !c.Before.IsZero() {
 		plan.Complete, plan.Fenced = c.Before.UTC(), c.Fenced.UTC()
 	}
@@ -333,8 +334,9 @@ func giveUp(v *state.View, self lifecycle.NodeID, names []string) (gone []*lifec
 	case len(left) > 0:
 		return nil, fmt.Errorf("recover: there is no other node %s in this cluster", strings.Join(left, ", "))
 	case len(missing) > 0:
-		return nil, fmt.Errorf("recover: %s belongs to the cluster too. Start it, and perhaps nothing has to be recovered. Otherwise stop it and name it: --gone %s",
-			strings.Join(missing, ", "), strings.Join(append(slices.Clone(names), missing...), ","))
+		slices.Sort(missing)
+		return nil, fmt.Errorf("recover: %s to the cluster too. If a majority of the voters can run, start them instead of recovering. Otherwise stop every node, and name all the others: --gone %s",
+			withVerb(missing, "belongs", "belong"), strings.Join(append(slices.Clone(names), missing...), ","))
 	case len(gone) == 0:
 		return nil, errors.New("recover: this node is the only one: just start it")
 	}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -37,7 +39,7 @@ func probeMembers(ctx context.Context, clusterID string, nodes []*lifecycle.Node
 			case err != nil:
 				silent[i] = n.Name
 			case !provesNonMember(ctx, clusterID, n.Addrs.Node):
-				running[i] = n.Name + " at " + n.Addrs.Node
+				running[i] = nameAndAddress(n)
 			}
 		})
 	}
@@ -46,6 +48,33 @@ func probeMembers(ctx context.Context, clusterID string, nodes []*lifecycle.Node
 	slices.Sort(silent)
 	empty := func(s string) bool { return s == "" }
 	return slices.DeleteFunc(running, empty), slices.DeleteFunc(silent, empty)
+}
+
+func nameAndAddress(n *lifecycle.Node) string { return n.Name + " at " + n.Addrs.Node }
+
+// runningMembersError refuses a recovery on self. running is the result of runningMembers.
+func runningMembersError(voters []*lifecycle.Node, self lifecycle.NodeID, running []string) error {
+	available, needed := 0, len(voters)/2+1
+	for _, n := range voters {
+		if n.ID == self || slices.Contains(running, nameAndAddress(n)) {
+			available++
+		}
+	}
+	who := withVerb(running, "answers", "answer")
+	if available >= needed {
+		return fmt.Errorf("recover: %s. Start this node: with a majority there is nothing to recover. If another node must not come back, switch its machine off first", who)
+	}
+	return fmt.Errorf("recover: %s, but with this node only %d of %d voters would run, and %d are needed. Start more voters if you can. "+
+		"If they are lost for good, stop every node that runs, and repeat this command", who, available, len(voters), needed)
+}
+
+// withVerb returns a clause such as "n2 answers" or "n2, n3 and n4 answer". subjects must not be empty.
+func withVerb(subjects []string, singular, plural string) string {
+	last := len(subjects) - 1
+	if last == 0 {
+		return subjects[0] + " " + singular
+	}
+	return strings.Join(subjects[:last], ", ") + " and " + subjects[last] + " " + plural
 }
 
 func dialMember(ctx context.Context, addr string) error {

@@ -80,3 +80,24 @@ func TestSilentMembersMayBeRunning(t *testing.T) {
 		t.Errorf("got running %q and silent %q, want only n3 and n4 silent", running, silent)
 	}
 }
+
+func TestRefusalCountsRunningVoters(t *testing.T) {
+	var voters []*lifecycle.Node
+	for _, name := range []string{"n1", "n2", "n3", "n4", "n5"} {
+		voters = append(voters, &lifecycle.Node{ID: lifecycle.NodeID(name), Name: name, Addrs: lifecycle.Addrs{Node: "host"}})
+	}
+	for _, tt := range []struct {
+		self    lifecycle.NodeID
+		running []string
+		want    string
+	}{
+		{"n1", []string{"n2 at host"}, "n2 at host answers, but with this node only 2 of 5 voters would run, and 3 are needed"},
+		{"n1", []string{"n2 at host", "replica at host"}, "n2 at host and replica at host answer, but with this node only 2 of 5"},
+		{"replica", []string{"n1 at host", "n2 at host"}, "only 2 of 5"},
+		{"n1", []string{"n2 at host", "n3 at host"}, "answer. Start this node: with a majority there is nothing to recover"},
+	} {
+		if err := runningMembersError(voters, tt.self, tt.running); !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("on %s with %q: got %q, want %q", tt.self, tt.running, err, tt.want)
+		}
+	}
+}
