@@ -87,7 +87,9 @@ func (p *problems) regionsHoldingQuorum(regions []string) {
 			"%s", healthy.describeDependence(uncertain))
 	}
 	meanwhile := slices.DeleteFunc(now.dependsOn(regions), func(region string) bool { return slices.Contains(always, region) })
-	if len(meanwhile) > 0 && now.spare() >= 0 && p.Leader != "" { // otherwise no_quorum or no_leader is reported
+	t := p.topology()
+	hasLeader := p.Leader != "" || t.running[t.leader]
+	if len(meanwhile) > 0 && now.spare() >= 0 && hasLeader { // otherwise no_quorum or no_leader is reported
 		hint := "postpone maintenance on other voters"
 		var causes []string
 		if absent := now.filter(func(v voter) bool { return !v.counts }).names(); len(absent) > 0 {

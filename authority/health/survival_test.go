@@ -342,6 +342,16 @@ func TestSurvivorsMustReachEachOther(t *testing.T) {
 	}
 }
 
+func TestCutOffNodeReportsRegionHoldingQuorum(t *testing.T) {
+	w := newSite(t)
+	w.sever([]int{0}, []int{2})
+	for self := range siteVoters {
+		if got := lines(w.status(self)); !matches(got, `^region_holds_quorum : without node3, losing us`) {
+			t.Errorf("%s reports %q", siteName(self), got)
+		}
+	}
+}
+
 // A link to a node that has just started does not count as broken yet.
 func TestLeaderCountsOnlyVotersThatRespond(t *testing.T) {
 	w := newSite(t)
