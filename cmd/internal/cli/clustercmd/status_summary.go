@@ -92,7 +92,7 @@ const optionalSignaturesWarning = "signed changes are optional, so one compromis
 
 func redundancySentence(st *wire.Status) string {
 	noun := "node"
-	if st.Quorum.Voters != len(st.Nodes) {
+	if st.Quorum.Voters != len(st.Nodes) || slices.ContainsFunc(st.Nodes, func(n wire.NodeStatus) bool { return !isSigner(&n) }) {
 		noun = "voter"
 	}
 	all := output.Count(st.Quorum.Voters, noun)
@@ -103,6 +103,8 @@ func redundancySentence(st *wire.Status) string {
 	switch {
 	case 2*st.Quorum.Reachable <= st.Quorum.Voters:
 		return fmt.Sprintf("Only %d of its %s %s.", st.Quorum.Reachable, all, output.Plural(st.Quorum.Reachable, "responds", "respond"))
+	case st.Leader == "":
+		return "Node " + st.AnsweredBy + " has no leader."
 	case canLose > 0 && st.Quorum.Reachable == st.Quorum.Voters:
 		return fmt.Sprintf("It can lose %d of its %s%s.", canLose, all, reason)
 	case canLose > 0:
@@ -114,9 +116,9 @@ func redundancySentence(st *wire.Status) string {
 }
 
 // regionSentence says which regions the cluster can lose. It is empty for a cluster in one region, and
-// for one that has no quorum already.
+// for one that has no quorum or no leader already.
 func regionSentence(st *wire.Status) string {
-	if len(st.Regions) < 2 || 2*st.Quorum.Reachable <= st.Quorum.Voters {
+	if len(st.Regions) < 2 || st.Leader == "" || 2*st.Quorum.Reachable <= st.Quorum.Voters {
 		return ""
 	}
 	var lost, unknown, withKeys []string
@@ -137,8 +139,12 @@ func regionSentence(st *wire.Status) string {
 		return "Its quorum depends on " + output.List(lost) + "."
 	case len(unknown) > 0:
 		return "Its quorum may depend on " + output.List(unknown) + "."
+	case slices.ContainsFunc(st.Problems, func(p wire.Problem) bool { return p.Severity == wire.Critical }):
+		return "" // something does not work even now
 	case len(withKeys) > 0:
 		return "Its quorum survives the loss of any one region, but some keys depend on " + output.List(withKeys) + "."
+	case st.Redundancy != nil && st.Redundancy.CanLose == 0:
+		return "" // for example, a key has no signer in any region
 	}
 	return "It survives the loss of any one region."
 }
@@ -245,6 +251,8 @@ func brokenLinks(n *wire.NodeStatus) (peers []string) {
 	return peers
 }
 
+func isSigner(n *wire.NodeStatus) bool { return slices.Contains(n.Roles, "signer") }
+
 // roleCell prefers the node's own report, so that the table is the same on both sides of a broken link.
 func roleCell(n *wire.NodeStatus) string {
 	role, voter := n.State, slices.Contains(n.Roles, "voter")
@@ -259,16 +267,25 @@ func roleCell(n *wire.NodeStatus) string {
 	case n.State == unreachableState:
 		role = "nonvoter"
 	}
-	if !voter {
-		return role + " (no vote)"
+	switch {
+	case voter:
+		return role
+	case !isSigner(n) && (role == "nonvoter" || role == "follower"):
+		return "read replica"
 	}
-	return role
+	return role + " (no vote)"
 }
 
 func signingCell(n *wire.NodeStatus) string {
 	switch {
+	case !isSigner(n):
+		return "-"
 	case hasNoReport(n):
 		return "unknown"
+	case !n.Lease.Usable && n.CutOff:
+		return "no: cut off"
+	case !n.Lease.Usable && n.Leader == "" && len(n.Links) > 0: // a node reports its leader with its links
+		return "no: no leader"
 	case !n.Lease.Usable:
 		return strings.TrimSuffix("no: "+string(n.Lease.Why), ": ")
 	case n.UnusableKeys > 0:
