@@ -27,6 +27,9 @@ func (d *joinHandler) bootstrapStatus(req bootstrap.Request) bootstrap.Status {
 		if n.Voter && n.Signs() {
 			status.Voters = append(status.Voters, bootstrap.Voter{Address: canonical(n.Addrs.Node), API: n.Addrs.API})
 		}
+		if !n.Voter && n.Vote == "" && n.Status == lifecycle.Member {
+			status.Nonvoters = append(status.Nonvoters, canonical(n.Addrs.Node))
+		}
 	}
 	for _, der := range v.NodeCAs(d.service.Now()) {
 		status.CABundle += string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))

@@ -126,8 +126,8 @@ func checkBlank(want Config, r Response, names map[string]Address) error {
 	return nil
 }
 
-// Formed returns the status of the cluster once every peer is a voter and all of them report the
-// same CA bundle. An error says what is missing.
+// Formed returns the status of the cluster once every peer is a voter or has been demoted, and all of
+// them report the same CA bundle. An error says what is missing.
 func Formed(responses []Response) (Status, error) {
 	err := checkEach(responses, func(r Response) error {
 		switch err := checkResponded(r); {
@@ -151,7 +151,8 @@ func Formed(responses []Response) (Status, error) {
 	}
 	first := responses[0].Status
 	err = checkEach(responses, func(r Response) error {
-		if !slices.ContainsFunc(first.Voters, func(v Voter) bool { return v.Address == r.Peer }) {
+		votes := slices.ContainsFunc(first.Voters, func(v Voter) bool { return v.Address == r.Peer })
+		if !votes && !slices.Contains(first.Nonvoters, r.Peer) {
 			return errors.New("it is not a voter yet")
 		}
 		if r.Status.State != Member || r.Status.CABundle != first.CABundle || !slices.Equal(r.Status.Voters, first.Voters) {

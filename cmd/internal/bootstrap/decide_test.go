@@ -67,6 +67,18 @@ func TestDecide(t *testing.T) {
 	}
 }
 
+func TestFormedWithDemotedPeer(t *testing.T) {
+	responses := blankResponses()
+	for i := range responses {
+		setMember(&responses[i], "x", "")
+		responses[i].Status.Voters = []Voter{{"a:1", "a:2"}, {"b:1", "b:2"}}
+		responses[i].Status.Nonvoters = []Address{"c:1"}
+	}
+	if _, err := Formed(responses); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestFormed(t *testing.T) {
 	for want, edit := range map[string]func(r []Response){
 		"":                    func([]Response) {},

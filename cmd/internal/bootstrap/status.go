@@ -47,6 +47,8 @@ type Status struct {
 	Invitation string  `json:"invitation,omitempty"`
 	Voters     []Voter `json:"voters,omitempty"`
 	CABundle   string  `json:"ca_bundle,omitempty"`
+	// Nonvoters are the members that have no vote and wait for none, for example after a demotion.
+	Nonvoters []Address `json:"nonvoters,omitempty"`
 }
 
 // Voter is a member that votes and signs.
