@@ -264,7 +264,7 @@ func (n *Node) timeFollowers() bool {
 func (n *Node) leaveTo(next *lifecycle.Node) {
 	s := &n.slowLeader
 	disk := n.Disk()
-	n.Logger.Warn("this leader's disk is slow: transferring leadership", "node", n.ID.Short(), "to", next.Name, "volume", disk.Volume, "sync", disk.Sync().Round(time.Millisecond))
+	n.Logger.Warn("this leader's disk is slow: transferring leadership", "to", next.Name, "volume", disk.Volume, "sync", disk.Sync().Round(time.Millisecond))
 	s.transferring.Store(true)
 	err := n.startTransfer(next.ID)
 	s.transferring.Store(false)
@@ -275,7 +275,7 @@ func (n *Node) leaveTo(next *lifecycle.Node) {
 	s.pause = min(max(2*s.pause, minHandOverPause), maxHandOverPause)
 	s.lastTried = ""
 	if n.raft.State() == raft.Leader {
-		n.Logger.Warn("transfer leadership", "node", n.ID.Short(), "to", next.Name, "err", err, "retry_in", s.pause)
+		n.Logger.Warn("transfer leadership", "to", next.Name, "err", err, "retry_in", s.pause)
 		s.lastTried = next.ID
 	} else {
 		s.pause = max(s.pause, minPauseAfterSuccess)
