@@ -10,6 +10,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/requesttime"
 )
 
 const (
@@ -44,7 +45,9 @@ type answer struct {
 // between the leader and the followers, so without a survey a node knows little about
 // others, and a node that has just stopped looks healthy. It takes a round at most.
 func (n *Node) Survey(ctx context.Context) Status {
+	span := requesttime.Begin(ctx, requesttime.OtherNode) // also while another caller's survey is running
 	answers := n.survey.ask(ctx, n)
+	span.End()
 	s, now := n.Status(), n.Elapsed()
 	s.Silent, s.Relayed, s.LeaderLost = map[lifecycle.NodeID]bool{}, map[lifecycle.NodeID]bool{}, lostByLeader(s)
 	known := map[lifecycle.NodeID]int{}

@@ -38,6 +38,9 @@ type Store struct {
 	dir   string
 	write func(path string, b []byte) error
 
+	// files is held while Put replaces a file and its description, so that Open gets a matching pair.
+	// Get does not need it, and so never waits for the disk. Take it before mu.
+	files sync.RWMutex
 	mu    sync.RWMutex // protects lists
 	lists map[listID]*Published
 }
@@ -125,9 +128,9 @@ func (s *Store) Get(kid string, shard uint64) *Published {
 // Open opens the list of an instance for reading; nil if this node has none. File and
 // description belong together, even if the list is replaced at the same time.
 func (s *Store) Open(kid string, shard uint64) (*Published, *os.File, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	p := s.lists[listID{kid, shard}]
+	s.files.RLock()
+	defer s.files.RUnlock()
+	p := s.Get(kid, shard)
 	if p == nil {
 		return nil, nil, nil
 	}
@@ -156,15 +159,18 @@ func (s *Store) Put(kid string, shard uint64, f *Facts, der []byte) error {
 	if strings.ContainsAny(kid, "/.\\") || kid == "" {
 		return fmt.Errorf("keep a CRL: %q is no kid", kid)
 	}
-	s.mu.Lock() // held during the write, so that map and disk agree
-	defer s.mu.Unlock()
-	if old := s.lists[p]; old != nil && old.Number > f.Number {
+	s.files.Lock()
+	defer s.files.Unlock()
+	if old := s.Get(kid, shard); old != nil && old.Number > f.Number {
 		return nil
 	}
 	path := filepath.Join(s.dir, p.file())
 	if err := s.write(path, der); err != nil {
 		return fmt.Errorf("keep a CRL: %w", err)
 	}
-	s.lists[p] = published(p, f, path, der)
+	stored := published(p, f, path, der)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lists[p] = stored
 	return nil
 }
