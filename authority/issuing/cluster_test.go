@@ -56,6 +56,13 @@ type member struct {
 	maker     *crl.Maker
 	crls      *crl.Store
 	responder *ocsp.Responder
+	journal   *audit.Journal
+
+	// wrapPropose, if set, intercepts the node's proposals. commit appends the entry to the log.
+	wrapPropose func(commit func() (state.Outcome, error)) (state.Outcome, error)
+	syncTime    time.Duration // as the node measures it
+	storeTime   time.Duration // from signing a CRL until other nodes can fetch it
+	signedAt    time.Time     // of its last CRL
 }
 
 func (m *member) NodeID() lifecycle.NodeID { return m.id }
@@ -110,6 +117,7 @@ func (c *cluster) openJournal() *audit.Journal {
 
 func (c *cluster) startMember(id lifecycle.NodeID) {
 	m, journal, logger := &member{Ledger: c.log, id: id}, c.openJournal(), slog.New(slog.DiscardHandler)
+	m.journal = journal
 	elapsed := func() time.Duration { return 0 }
 	propose := func(ctx context.Context, body command.Body) (state.Outcome, error) {
 		switch b := body.(type) { // the leader checks who signed these
@@ -117,6 +125,9 @@ func (c *cluster) startMember(id lifecycle.NodeID) {
 			return c.Peer(id, "").BindCACert(ctx, b)
 		case *command.BindResponder:
 			return c.Peer(id, "").BindResponder(ctx, b)
+		}
+		if m.wrapPropose != nil {
+			return m.wrapPropose(func() (state.Outcome, error) { return c.log.Propose(c.t.Context(), c.log.Command(body)) })
 		}
 		return c.log.Propose(ctx, c.log.Command(body))
 	}
@@ -132,15 +143,19 @@ func (c *cluster) startMember(id lifecycle.NodeID) {
 	sign := crl.SignWith(signer, "test", elapsed, propose)
 	m.crls = must(crl.OpenStore(c.t.TempDir(), func(path string, b []byte) error { return os.WriteFile(path, b, 0o600) }))
 	m.maker = crl.NewMaker(crl.Config{Ledger: m, Store: m.crls, Clock: c.now, Logger: logger,
+		SyncTime: func() time.Duration { return m.syncTime },
 		Sign: func(ctx context.Context, ca *lifecycle.CACert, announce *command.AllocateCRL, tbs []byte) ([]byte, error) {
 			signature, err := sign(ctx, ca, announce, tbs)
 			if m.brokenHSM {
 				return nil, errors.New("device error")
 			}
+			if err == nil {
+				m.signedAt = c.now()
+			}
 			return signature, err
 		},
 		Fetch: func(_ context.Context, node lifecycle.NodeID, kid string, shard uint64) ([]byte, error) {
-			if from := c.member(node); !from.down && !m.isolated {
+			if from := c.member(node); !from.down && !m.isolated && c.now().Sub(from.signedAt) >= from.storeTime {
 				return from.crl(kid, shard), nil
 			}
 			return nil, errors.New("unreachable")

@@ -62,7 +62,8 @@ func (d *Daemon) startPublishing(ctx context.Context) (err error) {
 	}
 	d.responder = ocsp.NewResponder(ocsp.Config{Source: source})
 	maker := crl.NewMaker(crl.Config{Ledger: d.node, Store: d.crls, Clock: time.Now, Logger: d.log, Fetch: d.fetchCRL,
-		Sign: crl.SignWith(d.signer, d.config.NodeName, elapsed, d.reporter.Propose)})
+		SyncTime: func() time.Duration { return d.node.Disk().Sync() },
+		Sign:     crl.SignWith(d.signer, d.config.NodeName, elapsed, d.reporter.Propose)})
 	d.background(func() { maker.Run(ctx) })
 	d.background(func() { d.announceResponder(ctx, &key.PublicKey) })
 	return nil

@@ -28,10 +28,12 @@ type Config struct {
 	Logger *slog.Logger
 
 	// Sign announces a list in the log and then has this node's instance sign it. A list under a
-	// former name is not announced: it follows from one that was.
+	// former name is not announced: it follows from one that was. Nor is one that the log has already.
 	Sign func(ctx context.Context, ca *lifecycle.CACert, announce *command.AllocateCRL, tbs []byte) (signature []byte, err error)
 	// Fetch asks another node for the list of its instance.
 	Fetch func(ctx context.Context, node lifecycle.NodeID, kid string, shard uint64) ([]byte, error)
+	// SyncTime returns how long a sync of this node's disk currently takes. It may be nil.
+	SyncTime func() time.Duration
 }
 
 // Maker keeps the CRLs of all instances current on one node. It signs those of the node's
@@ -46,6 +48,7 @@ type Maker struct {
 	made    map[listID]time.Time   // when this process signed an own list
 	former  map[string]formerNames // by kid
 	standby map[listID]*standby
+	pending map[listID]*pendingCRL
 
 	// forTests has the number of the last list that this process signed only to add test certificates.
 	forTests map[listID]uint64
@@ -53,7 +56,11 @@ type Maker struct {
 
 // NewMaker makes one.
 func NewMaker(c Config) *Maker {
-	return &Maker{c, map[listID]time.Time{}, map[string]formerNames{}, map[listID]*standby{}, map[listID]uint64{}}
+	if c.SyncTime == nil {
+		c.SyncTime = func() time.Duration { return 0 }
+	}
+	return &Maker{Config: c, made: map[listID]time.Time{}, former: map[string]formerNames{}, standby: map[listID]*standby{},
+		pending: map[listID]*pendingCRL{}, forTests: map[listID]uint64{}}
 }
 
 const (
@@ -94,6 +101,7 @@ func (m *Maker) Run(ctx context.Context) {
 func (m *Maker) RunDue(ctx context.Context) (next time.Duration) {
 	next = rest
 	v := m.Ledger.View()
+	m.dropOutdatedPending(v)
 	var cas []*lifecycle.CACert
 	now := lifecycle.Instant(m.Clock().UnixMilli())
 	for _, ca := range v.CACerts("") {
@@ -240,15 +248,7 @@ func (m *Maker) signNow(ctx context.Context, v *state.View, is *lifecycle.Issuer
 	if wait := earliest.Sub(m.Clock()); wait > 0 && wait <= maxDateWait {
 		return wait, nil
 	}
-	cert, alg, err := issuerOf(v, ca)
-	if err != nil {
-		return 0, err
-	}
-	d, announce, err := m.draft(v, is, ca, cert, alg, shard)
-	if err != nil {
-		return 0, err
-	}
-	signature, err := m.Sign(ctx, ca, announce, d.TBS())
+	d, signature, err := m.signPending(ctx, v, is, ca, shard)
 	if err != nil {
 		return 0, err
 	}
