@@ -402,7 +402,7 @@ func (d *Service) Certificate(ctx context.Context, m Message, text string) (ders
 	case c == nil || string(c.Issuer) != m.Issuer || !mayDownload(s.account, c):
 		return nil, refuse(NotFound, "there is no certificate %s of this account", serial)
 	}
-	found, err := issuing.WithChain(v, c)
+	found, err := d.Issuing.Download(ctx, s.caller(), c)
 	if err != nil {
 		return nil, err
 	}

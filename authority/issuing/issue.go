@@ -112,10 +112,10 @@ func (s *Service) Issue(ctx context.Context, order Order) (is *Issued, err error
 	if err != nil {
 		return nil, err
 	}
-	if done, err := s.replay(&order, digest); done != nil || err != nil {
+	if done, err := s.replay(ctx, &order, digest, "cert.issue"); done != nil || err != nil {
 		return done.withWarnings(req), err
 	}
-	is, err = s.retryAfterRotation(&order, digest, func(uint64) (*Issued, error) {
+	is, err = s.retryAfterRotation(ctx, &order, digest, "cert.issue", func(uint64) (*Issued, error) {
 		return s.issue(ctx, &issuance{Order: order, request: req, digest: digest[:], verb: "cert.issue"})
 	})
 	if authority.CodeOf(err) == state.KeyNotFound {
@@ -173,7 +173,7 @@ const maxTries = 3
 // or its policy changed meanwhile. A certificate that the former version signed is then
 // either recorded, and returned, or revoked. If another node has issued the certificate of the
 // same request meanwhile, that one is returned.
-func (s *Service) retryAfterRotation(order *Order, digest [32]byte, issue func(version uint64) (*Issued, error)) (*Issued, error) {
+func (s *Service) retryAfterRotation(ctx context.Context, order *Order, digest [32]byte, verb string, issue func(version uint64) (*Issued, error)) (*Issued, error) {
 	version := s.activeVersion(order.Issuer)
 	for try := 1; ; try++ {
 		is, err := issue(version)
@@ -184,7 +184,7 @@ func (s *Service) retryAfterRotation(order *Order, digest [32]byte, issue func(v
 			return is, err
 		}
 		version = now
-		if done, failed := s.replay(order, digest); failed != nil {
+		if done, failed := s.replay(ctx, order, digest, verb); failed != nil {
 			return nil, err
 		} else if done != nil {
 			return done, nil
@@ -241,6 +241,9 @@ func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 	}
 	done := &Issued{Serial: j.draft.Serial, DER: j.der, Profile: j.Profile, Node: sig.Node, Index: sig.RecordIndex, Position: sig.Position,
 		Unstored: j.unstored != nil, Deadline: sig.Deadline, Warnings: j.draft.Warnings, draft: j.draft}
+	if j.Store {
+		s.released.add(done.Serial)
+	}
 	if j.ca != nil {
 		// Early renewal assumes that the chain reflects every binding that precedes the record.
 		v := s.Ledger.View()
@@ -463,9 +466,9 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 	return sig, err
 }
 
-// replay finds the certificate of an earlier request with the same id. It refuses a caller who has
+// findEarlier finds the certificate of an earlier request with the same id. It refuses a caller who has
 // lost the right since, because the release check may have withheld that certificate.
-func (s *Service) replay(order *Order, digest [32]byte) (*Issued, error) {
+func (s *Service) findEarlier(order *Order, digest [32]byte) (*Issued, error) {
 	v := s.Ledger.View()
 	serial, before, ok, err := v.RequestedCertificate(order.Caller.Principal, order.RequestID)
 	if err != nil || !ok {

@@ -87,11 +87,11 @@ func (s *Service) issueSuccessor(ctx context.Context, r *Renewal, old *lifecycle
 	digest, checked := [sha256.Size]byte(base.digest), s.activeVersion(base.Issuer)
 	outage, denied := s.chooseCredential(r, old, checked, &base.Order)
 	if denied == nil {
-		if done, err := s.replay(&base.Order, digest); done != nil || err != nil {
+		if done, err := s.replay(ctx, &base.Order, digest, base.verb); done != nil || err != nil {
 			return done, err
 		}
 	}
-	return s.retryAfterRotation(&base.Order, digest, func(version uint64) (*Issued, error) {
+	return s.retryAfterRotation(ctx, &base.Order, digest, base.verb, func(version uint64) (*Issued, error) {
 		if version == 0 {
 			return nil, authority.Refuse(state.NoActiveVersion, "chancery key show "+string(old.Issuer), "issuer %s signs nothing now", old.Issuer)
 		}

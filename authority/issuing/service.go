@@ -57,6 +57,7 @@ type Service struct {
 	signedUnannounced batch.Batcher[command.SignedItem, recorded]
 	counted           counts
 	unsettled         unsettled
+	released          recentSerials // whose release this node's journal records; for Download
 	reserving         chan struct{} // capacity 1: held while a ReserveUnstored is in flight
 
 	keepFailures, settleFailures failureStreak

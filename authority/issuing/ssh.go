@@ -56,10 +56,10 @@ func (s *Service) IssueSSH(ctx context.Context, o SSHOrder) (is *Issued, err err
 	defer func() { s.count(o.Key, profile, is, err) }()
 	order := Order{Caller: o.Caller, RequestID: o.RequestID, ReceivedAt: o.ReceivedAt, Issuer: o.Key, Profile: profile, TTL: o.TTL}
 	digest := o.digest()
-	if done, err := s.replay(&order, digest); done != nil || err != nil {
+	if done, err := s.replay(ctx, &order, digest, "ssh.sign"); done != nil || err != nil {
 		return done, err
 	}
-	return s.retryAfterRotation(&order, digest, func(uint64) (*Issued, error) {
+	return s.retryAfterRotation(ctx, &order, digest, "ssh.sign", func(uint64) (*Issued, error) {
 		return s.issue(ctx, &issuance{Order: order, digest: digest[:], verb: "ssh.sign", ssh: &o})
 	})
 }

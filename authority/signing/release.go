@@ -1,10 +1,12 @@
 package signing
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -76,6 +78,22 @@ func (s *Signer) release(j *job, items []Item, tbs [][]byte, entry uint64, err e
 			it.wipe(fmt.Errorf("record a released signature: %w", recErr))
 		}
 	}
+}
+
+// RecordStoredRelease records that a certificate from the log is about to be returned to its requester,
+// and waits until the record is on the disk. The record has no kid, because no key is used: readers
+// count those with a kid as signatures, and pair each with an intent in the same journal.
+func (s *Signer) RecordStoredRelease(ctx context.Context, r Request, verb string, serial lifecycle.Serial) error {
+	detail := fmt.Sprintf("stored certificate %s", serial)
+	if r.Caller.Shown != "" {
+		detail += ": " + r.Caller.Shown
+	}
+	rec := audit.Record{At: s.Clock(), Kind: audit.SignReleased, Principal: r.Caller.Principal, Person: string(r.Caller.Person), Verb: verb, Key: r.Key,
+		RequestID: r.ID, Remote: r.Caller.Remote, Allowed: true, Detail: detail, Index: s.Ledger.View().Position().Index}
+	if _, err := s.Audit.AppendBatch(ctx, []audit.Record{rec}); err != nil {
+		return fmt.Errorf("%w: %w", authority.ErrAudit, err)
+	}
+	return nil
 }
 
 func (it *Item) wipe(err error) {
