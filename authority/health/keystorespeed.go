@@ -28,7 +28,7 @@ func (p *problems) failingKeyStore(n *lifecycle.Node, h NodeHealth) {
 func (p *problems) slowKeyStores() {
 	for _, n := range p.Members() {
 		h := p.Known.Nodes[n.ID]
-		if speed := h.KeyStoreSpeed; speed.Slow && !speed.Failing && h.Keystore.OK && h.State != unreachable {
+		if speed := h.KeyStoreSpeed; speed.Slow && !speed.Failing && h.Keystore.OK && !h.missing() {
 			p.add(warning, codeKeyStoreSlow, n.Name, slowKeyStoreHint(n), "the key store of %s is slow: a signature takes %v",
 				n.Name, speed.Signature.Round(10*time.Millisecond))
 		}

@@ -22,3 +22,15 @@ func TestSlowKeyStoreIsANoticeWhileRequestsSucceed(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowKeyStoreIsNamedBehindBrokenLink(t *testing.T) {
+	w := newSite(t)
+	w.sever([]int{w.leader}, []int{2})
+	s := w.status(2)
+	leader := s.Known.Nodes[w.ids[w.leader]]
+	leader.KeyStoreSpeed = health.KeyStoreSpeed{Signature: time.Second, Slow: true}
+	s.Known.Nodes[w.ids[w.leader]] = leader
+	if got := lines(s); !matches(got, `^keystore_slow node1`) {
+		t.Errorf("got %q", got)
+	}
+}
