@@ -35,6 +35,9 @@ type DiskReport struct {
 // Sync returns the typical time of a sync, or 0 if it is unknown.
 func (r DiskReport) Sync() time.Duration { return time.Duration(r.SyncUS) * time.Microsecond }
 
+// HandingOver reports whether a slow leader is transferring leadership.
+func (r DiskReport) HandingOver() bool { return r.WhyLeading == leadsHandingOver }
+
 // reportsDisks reports whether nodes send a DiskReport. Older releases reject the field.
 func reportsDisks(v *state.View) bool {
 	c := v.Cluster()

@@ -196,7 +196,7 @@ func (p *problems) quorum() {
 		p.add(critical, code, "", p.noQuorumHint(t, q),
 			"%d of %d voters answer and %d are needed: nothing can be changed, and %s", q.Reachable, q.Voters, need, p.stillSigning())
 	case p.Leader == "":
-		p.add(critical, codeNoLeader, "", "an election takes some seconds: chancery status --watch; "+sealHint,
+		p.add(critical, codeNoLeader, "", p.electionHint()+"; "+sealHint,
 			"%s knows of no leader: nothing can be changed, and %s", p.SelfName, p.stillSigning())
 	case q.Voters > 1 && q.CanLose == 0 && len(silent) > 0:
 		p.noSpareVoter(t, q)

@@ -31,6 +31,7 @@ type CRL struct {
 	Missing    bool // it was signed, but this node has no copy, as after a restore
 
 	restoreHint string
+	diskHint    string // set if slow disks delay a running holder
 }
 
 // Blocked reports whether no running node can sign the next CRL.
@@ -60,7 +61,7 @@ func (l CRL) RecoveryHint() string {
 	if l.Suspended {
 		return "chancery key resume " + string(l.CA.Issuer)
 	}
-	return alternatives(l.restoreHint, l.Holders.RecoveryHint())
+	return alternatives(l.diskHint, l.restoreHint, l.Holders.RecoveryHint())
 }
 
 // CRL returns the condition of a CA certificate's CRL.
@@ -69,6 +70,9 @@ func (c Cluster) CRL(ca *lifecycle.CACert) CRL {
 	if ver := c.View.Version(ca.Issuer, ca.Version); ver != nil {
 		l.Suspended = ver.State == lifecycle.Suspended
 		l.restoreHint = c.restoreHint(ver, l.Holders)
+	}
+	if !l.Blocked() {
+		l.diskHint = slowDiskHint(c.slowNodes, func(n *lifecycle.Node) bool { return n.Voter || c.View.InstanceByKID(ca.KID, n.ID) != nil }, "delay CRLs")
 	}
 	if index := c.View.CertTally(ca.KID).LastRealChange(); index != 0 {
 		l.Outdated = c.PublishedAt(ca.KID, index) == 0

@@ -49,6 +49,8 @@ type Cluster struct {
 
 	Lists   *RevocationLists // nil reads the revoked certificates for each use
 	Archive *ArchiveCache    // nil reads the archived certificates for each use
+
+	slowNodes []*lifecycle.Node // whose disks are slow; set only for the hints of Status
 }
 
 // Holder is a node that has, or had, the private key of a kid.

@@ -45,7 +45,7 @@ func SortByUrgency(found []Finding) {
 	})
 }
 
-// summaries has the codes that one cause can raise for many keys. {n} stands for the number of
+// summaries has the codes that one cause can raise for many keys or nodes. {n} stands for the number of
 // findings, and {causes} for their Cause fields.
 var summaries = map[Code]string{
 	HolderMissing:             "{n} copies of shared keys are missing on {causes}",
@@ -70,6 +70,7 @@ var summaries = map[Code]string{
 	codeRotationWaiting:       "{n} rotations are waiting",
 	codeRotationPaused:        "{n} rotations are paused",
 	codeBusinessReasonStale:   "the business reasons of {n} keys need confirmation",
+	codeDiskSlow:              "{n} nodes have slow disks (a sync takes {causes})",
 
 	codeConsumerTokenExpiring: "the last tokens of {n} consumers expire soon",
 	codeConsumerTokenInvalid:  "{n} consumers have no valid token",

@@ -100,7 +100,7 @@ var ruleCases = []ruleCase{
 	{"disk_filling", critical(cluster, "node2", "full in 1.0 days"), func(w *world) { w.node2.DiskFullIn = new(day) }},
 	{"disk_filling", warns(cluster, "node2", "full in 13.0 days"), func(w *world) { w.node2.DiskFullIn = new(13 * day) }},
 	{"disk_filling", nil, func(w *world) { w.node2.DiskFullIn = new(14 * day) }},
-	{"disk_slow", warns(cluster, "node2", "a sync takes 1.5s, so its requests fail"), func(w *world) { w.node2.Disk = failingDisk }},
+	{"disk_slow", warns(cluster, "node2", "a sync takes 1.5s, so its requests are delayed and can time out"), func(w *world) { w.node2.Disk = failingDisk }},
 	{"disk_slow", critical(cluster, "node2", "still leads because of a test; if all other voters"), func(w *world) {
 		w.promote(1, 2)
 		w.node2.Disk, w.status.Leader = failingDisk, w.nodes[1]
@@ -322,6 +322,12 @@ var ruleCases = []ruleCase{
 		w.signCRLs()
 		w.pki.Revoke(w.pki.Issue(1, "a.test").Serial(), lifecycle.Superseded)
 		w.pass(2 * time.Minute)
+	}},
+	{"revocation_unpublished", critical(issuer, "corp", "previous status\nslow disk syncs on node2 delay CRLs"), func(w *world) {
+		w.signCRLs()
+		w.pki.Revoke(w.pki.Issue(1, "a.test").Serial(), lifecycle.Superseded)
+		w.pass(2 * time.Minute)
+		w.node2.Disk = slowDisk
 	}},
 	{"reissue_deadline", critical(issuer, "corp", "when its last CRL expires"), func(w *world) { w.signCRLs(); w.pki.Issue(1, "a.test"); w.remove(1) }},
 	{"certificates_unverifiable", critical(issuer, "corp", "was revoked"), func(w *world) {

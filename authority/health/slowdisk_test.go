@@ -53,3 +53,34 @@ func TestSlowDiskExplainsMissingLeader(t *testing.T) {
 		t.Errorf("with a slow disk: %q", got)
 	}
 }
+
+func TestSlowDisksExplainMissingLeaderInOneLine(t *testing.T) {
+	w := newSite(t)
+	s := w.status(2)
+	s.Leader = ""
+	for id, h := range s.Known.Nodes {
+		h.Disk, h.Network = failingDisk, nil
+		s.Known.Nodes[id] = h
+	}
+	if got := lines(s); !matches(got, `^no_leader .*next: slow disk syncs on node1, node2, node3`) {
+		t.Errorf("got %q", got)
+	}
+	found := slices.DeleteFunc(s.Findings(), func(f health.Finding) bool { return f.Code != "disk_slow" })
+	if got := slices.Compact(health.Summaries(found)); len(got) != 1 || !matches(got, `nodes have slow disks \(a sync takes 1.5s\): node1, node2`) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestHintDoesNotInviteSecondTransfer(t *testing.T) {
+	for _, handingOver := range []bool{false, true} {
+		w := newSite(t)
+		s := w.status(2)
+		leader := s.Known.Nodes[w.ids[w.leader]]
+		leader.Disk = failingDisk
+		leader.Disk.HandingOver = handingOver
+		s.Known.Nodes[w.ids[w.leader]] = leader
+		if got := lines(s); matches(got, `^disk_slow .*transfer-leader`) == handingOver {
+			t.Errorf("handing over = %t: %q", handingOver, got)
+		}
+	}
+}

@@ -112,7 +112,9 @@ func (p *problems) auditAndBackups() {
 }
 
 func (p *problems) issuers() {
-	for _, found := range p.IssuerProblems(p.Dependents) {
+	c := p.Cluster
+	c.slowNodes = p.withSlowDisks()
+	for _, found := range c.IssuerProblems(p.Dependents) {
 		p.record(found, string(found.Key), "")
 	}
 }

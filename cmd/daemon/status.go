@@ -124,7 +124,8 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 	h.Storage.ArchiveProblem, h.Storage.ArchiveOverdue = r.ArchiveProblem, r.ArchiveOverdue
 	h.Storage.Rollback, h.BackupAt = r.Rollback, lifecycle.Instant(r.BackupMS)
 	h.FailingTasks = r.FailingTasks
-	h.Disk = health.DiskSpeed{Sync: r.Disk.Sync(), Slow: r.Disk.Slow, Failing: r.Disk.Failing, Volume: r.Disk.Volume, WhyLeading: r.Disk.WhyLeading}
+	h.Disk = health.DiskSpeed{Sync: r.Disk.Sync(), Slow: r.Disk.Slow, Failing: r.Disk.Failing, Volume: r.Disk.Volume, WhyLeading: r.Disk.WhyLeading,
+		HandingOver: r.Disk.HandingOver()}
 	h.KeyStoreSpeed = reportedKeyStoreSpeed(r.KeyStore)
 	h.DiskFree, h.Guard, h.Saturated = r.DiskFree, health.GuardState(r.Guard), r.Saturated
 	if s := r.RejectedSnapshot; s != nil && s.Unsigned { // the leader resolves the other reasons by itself
