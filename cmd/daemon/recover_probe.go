@@ -60,7 +60,10 @@ func runningMembersError(voters []*lifecycle.Node, self lifecycle.NodeID, runnin
 			available++
 		}
 	}
-	who := withVerb(running, "answers", "answer")
+	who := running[0] + " answers"
+	if others := running[1:]; len(others) > 0 {
+		who += ", and " + withVerb(others, "does", "do") + " too"
+	}
 	if available >= needed {
 		return fmt.Errorf("recover: %s. Start this node: with a majority there is nothing to recover. If another node must not come back, switch its machine off first", who)
 	}
@@ -68,7 +71,7 @@ func runningMembersError(voters []*lifecycle.Node, self lifecycle.NodeID, runnin
 		"If they are lost for good, stop every node that runs, and repeat this command", who, available, len(voters), needed)
 }
 
-// withVerb returns a clause such as "n2 answers" or "n2, n3 and n4 answer". subjects must not be empty.
+// withVerb returns a clause such as "n2 belongs" or "n2, n3 and n4 belong". subjects must not be empty.
 func withVerb(subjects []string, singular, plural string) string {
 	last := len(subjects) - 1
 	if last == 0 {

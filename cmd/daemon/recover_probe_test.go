@@ -92,9 +92,9 @@ func TestRefusalCountsRunningVoters(t *testing.T) {
 		want    string
 	}{
 		{"n1", []string{"n2 at host"}, "n2 at host answers, but with this node only 2 of 5 voters would run, and 3 are needed"},
-		{"n1", []string{"n2 at host", "replica at host"}, "n2 at host and replica at host answer, but with this node only 2 of 5"},
+		{"n1", []string{"n2 at host", "replica at host"}, "n2 at host answers, and replica at host does too, but with this node only 2 of 5"},
 		{"replica", []string{"n1 at host", "n2 at host"}, "only 2 of 5"},
-		{"n1", []string{"n2 at host", "n3 at host"}, "answer. Start this node: with a majority there is nothing to recover"},
+		{"n1", []string{"n2 at host", "n3 at host"}, "does too. Start this node: with a majority there is nothing to recover"},
 	} {
 		if err := runningMembersError(voters, tt.self, tt.running); !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("on %s with %q: got %q, want %q", tt.self, tt.running, err, tt.want)
