@@ -168,6 +168,7 @@ type API struct {
 	collecting   *memberSlots
 	tunnels      *tunnelSlots
 	uploads      *uploadBudget
+	leaderLink   leaderLink
 	failedSigner atomic.Pointer[string] // the API address at which a relayed signing request last failed
 
 	confirmations        *admission.Keyed // by principal

@@ -260,7 +260,7 @@ func (c *call) openState() (err error) {
 			return err
 		}
 		if c.cannotCatchUp(f) {
-			return ledger.ErrBehind
+			return cannotCatchUpError()
 		}
 		c.snap, err = c.reader.Read(c.r.Context(), f)
 		if errors.Is(err, ledger.ErrStale) && c.route.anyAge && len(c.r.Header[wire.HeaderConsistency]) == 0 {
@@ -277,7 +277,7 @@ func (c *call) openState() (err error) {
 			return err
 		}
 		if c.cannotCatchUp(f) {
-			return ledger.ErrBehind
+			return cannotCatchUpError()
 		}
 		if c.snap.View = c.Service.View(); f.MinIndex > c.snap.Position().Index || f.MinEpoch != 0 {
 			f.Level = ledger.Stale // the signer checks the freshness itself

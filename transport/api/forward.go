@@ -3,7 +3,6 @@ package api
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -34,13 +33,27 @@ func (c *call) forward(notLeader error) error {
 	if err != nil {
 		return err
 	}
+	suspect, connected := c.mayNotReachLeader(), ""
+	if suspect {
+		connected = c.connectedNodes(wire.NotLeader) // this also starts the search, for a refusal below
+	}
 	if token == "" && transport.PeerSPKI(c.r) != "" || c.ForwardTransport == nil {
+		if connected != "" { // the caller may reach the leader, and needs them only if it does not
+			c.w.Header().Set(wire.HeaderConnected, connected)
+		}
 		return c.redirect(leader)
 	}
 	if token == "" && c.route.kind != entry {
 		return notLeader
 	}
+	if suspect && !c.reachesLeader(leader) {
+		return leaderUnreachable(leader)
+	}
 	return c.relay(leader)
+}
+
+func leaderUnreachable(leader *lifecycle.Node) error {
+	return wire.Errorf(wire.NotLeader, "the leader %s cannot be reached from this node", leader.Name).WithHint("try again in a moment, or another node")
 }
 
 // leader returns the leading node. It returns nil if no leader is known, or if it is this
@@ -65,8 +78,13 @@ func (c *call) cannotCatchUp(f ledger.Freshness) bool {
 	if f.MinIndex <= at.Index || !sameEpoch || l.Leadership().Leader != "" {
 		return false
 	}
-	_, err := l.Read(c.r.Context(), ledger.Freshness{Level: ledger.Bounded}) // does not wait
-	return errors.Is(err, ledger.ErrStale)
+	return c.isStale()
+}
+
+// cannotCatchUpError replaces ledger.ErrBehind, whose hint suspects the caller's position.
+func cannotCatchUpError() error {
+	return wire.Errorf(wire.Behind, "this node has no leader, and lacks changes that the client has already seen: nothing was done").
+		WithHint("use a node that reaches a majority of the voters; chancery status shows which nodes this one reaches")
 }
 
 // connectedNodes returns the value of wire.HeaderConnected for a refusal, or "". Unlike a relay, a
@@ -100,13 +118,14 @@ func (c *call) relay(leader *lifecycle.Node) error {
 	ctx, cancel := ledger.UnderLeader(c.r.Context(), c.Service.Ledger(), leader.ID)
 	defer cancel()
 	resp, err := c.sendTo(ctx, leader.Addrs.API)
+	c.leaderLink.record(err)
 	if err != nil {
 		c.Logger.Warn("forward a request", "node", leader.Name, "request_id", c.requestID, "err", err)
 		if c.route.kind == change {
 			// The request may have arrived before the connection broke.
 			return ledger.ErrIndeterminate
 		}
-		return wire.Errorf(wire.NotLeader, "the leader %s cannot be reached from this node", leader.Name).WithHint("try again in a moment, or another node")
+		return leaderUnreachable(leader)
 	}
 	defer resp.Body.Close() //nolint:errcheck // read to its end, or given up
 	body, err := io.ReadAll(io.LimitReader(resp.Body, wire.MaxAnswerBytes))

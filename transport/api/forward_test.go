@@ -27,12 +27,15 @@ func (n *node) pretend(name, addr string) {
 }
 
 // twoNodes are a leader and a follower over two ledgers with the same rows.
-func twoNodes(t *testing.T) (leader, follower *node) {
+func twoNodes(t *testing.T, configureFollower ...func(*Config)) (leader, follower *node) {
 	t.Helper()
 	leader = start(t)
 	l := ledgertest.New(t, ledgertest.WithClock(leader.clock), ledgertest.WithState(leader.ledger.Rows()), ledgertest.WithNode(ledgertest.NodeID("node2")))
 	follower = serve(t, l, func(c *Config) {
 		c.Node, c.ForwardTransport = "node2", leader.server.Client().Transport
+		for _, configure := range configureFollower {
+			configure(c)
+		}
 	})
 	follower.pretend("n1", strings.TrimPrefix(leader.server.URL, "https://"))
 	return leader, follower
@@ -126,6 +129,33 @@ func TestCutOffNodeListsConnectedNodes(t *testing.T) {
 			t.Errorf("%s %s: %s = %q, want %q", c.method, c.path, wire.HeaderConnected, got, c.want)
 		}
 	}
+}
+
+// The follower still hears the leader, but cannot connect to it.
+func TestOneWayBreakRefersToConnectedNodes(t *testing.T) {
+	const connected = "n3.test:7600"
+	for name, stale := range map[string]bool{"all ports": true, "only the API port": false} {
+		t.Run(name, func(t *testing.T) {
+			leader, follower := twoNodes(t, func(c *Config) { c.Connected = func() []string { return []string{connected} } })
+			leader.server.Close()
+			follower.ledger.SetStale(stale)
+			if !stale {
+				refused(t, follower.ask("admin", "POST", wire.PathKeys, createCI), wire.OutcomeUnknown)
+			}
+			r := follower.ask("admin", "POST", wire.PathKeys, createCI)
+			refused(t, r, wire.NotLeader)
+			if got := r.header.Get(wire.HeaderConnected); got != connected {
+				t.Errorf("%s = %q, want %q", wire.HeaderConnected, got, connected)
+			}
+		})
+	}
+}
+
+// A follower with a slow disk is stale too.
+func TestStaleFollowerForwardsIfItReachesLeader(t *testing.T) {
+	_, follower := twoNodes(t)
+	follower.ledger.SetStale(true)
+	get[wire.Operation](t, follower.ask("admin", "POST", wire.PathKeys, createCI))
 }
 
 func TestReplay(t *testing.T) {

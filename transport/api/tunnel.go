@@ -79,6 +79,9 @@ func (c *call) tunnel() (any, error) {
 	}
 	defer c.tunnels.release(c.limitKey())
 	member, err := c.dialMember(to)
+	if leader := c.leader(); leader != nil && leader.Addrs.API == to {
+		c.leaderLink.record(err)
+	}
 	if err != nil {
 		c.Logger.Debug("open a tunnel", "to", to, "err", err)
 		return nil, wire.Errorf(wire.Busy, "cannot connect to %s from %s", to, c.Node).WithHint("chancery status")
@@ -136,18 +139,23 @@ func (c *call) dialMember(addr string) (net.Conn, error) {
 	defer cancel()
 	var verified string // an IP address, because a second DNS lookup could return another one
 	trace := &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { verified = i.Conn.RemoteAddr().String() }}
-	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), http.MethodHead, "https://"+addr+wire.PathLive, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := c.ForwardTransport.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	if err := resp.Body.Close(); err != nil {
+	if err := c.probeMember(httptrace.WithClientTrace(ctx, trace), addr); err != nil {
 		return nil, err
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", verified)
+}
+
+// probeMember returns an error unless a node responds at the API address addr.
+func (c *call) probeMember(ctx context.Context, addr string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, "https://"+addr+wire.PathLive, nil)
+	if err != nil {
+		return err
+	}
+	resp, err := c.ForwardTransport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
 }
 
 // stallWriter fails if the peer stops reading.

@@ -11,7 +11,7 @@ const (
 	// It lists the API addresses of the nodes that can sign with the key, separated by commas.
 	HeaderSigners = "Chancery-Signers"
 
-	// HeaderConnected may accompany NotLeader, IsStale or Behind. It lists the API addresses of the nodes that
+	// HeaderConnected may accompany NotLeader, IsStale, Behind or a redirect. It lists the API addresses of the nodes that
 	// this node reaches and that are in contact with a quorum, separated by commas.
 	HeaderConnected = "Chancery-Connected"
 )
