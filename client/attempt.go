@@ -64,7 +64,7 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(limit, func() { cancel(errSlow) })
 	done := func() { timer.Stop(); cancel(nil) }
-	if len(t.others) > 1 {
+	if len(t.others) > 1 || t.isImpatient() {
 		var stop func() bool
 		ctx, stop = t.skipIfUnreachable(ctx, base, cancel)
 		defer stop()
@@ -154,6 +154,8 @@ func (t *attempts) unanswered(ctx context.Context, err error) result {
 	switch {
 	case skipped:
 		return result{err: skip, retry: true}
+	case errors.Is(cause, errNoneAccepts):
+		return result{err: errNoneAccepts, retry: true}
 	case errors.Is(cause, errSlow) && t.call.deadline > 0:
 		return result{err: ErrLate, retry: true, answered: true}
 	case errors.Is(cause, errSlow):
@@ -178,7 +180,7 @@ func (t *attempts) answer(ctx context.Context, base string, resp *http.Response,
 		if cl.pinned != "" {
 			return result{err: wire.Errorf(wire.NotLeader, "%s is not the leader", base), answered: true}, ""
 		}
-		return result{}, to
+		return result{signers: signersOf(resp.Header)}, to
 	}
 	if resp.StatusCode == http.StatusNotModified && cl.public && cl.hold > 0 {
 		return result{err: errNotModified, answered: true}, ""

@@ -69,8 +69,7 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 		if dead++; answered {
 			dead = 0
 		}
-		code := wire.CodeOf(t.refused)
-		limited := cl.patience > 0 && (code == wire.NotLeader || code == wire.IsStale || code == wire.Behind)
+		limited := t.patienceApplies()
 		left := cl.patience - time.Since(t.began)
 		pause := pauses.next(round)
 		if limited { // a longer pause would use the time that the caller has kept for its next request
@@ -80,6 +79,12 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 			return nil, t.noAnswerError(ctx)
 		}
 	}
+}
+
+// patienceApplies reports whether the call has a limit for finding a leader, and a node has lacked one.
+func (t *attempts) patienceApplies() bool {
+	code := wire.CodeOf(t.refused)
+	return t.call.patience > 0 && (code == wire.NotLeader || code == wire.IsStale || code == wire.Behind)
 }
 
 // round tries the nodes until one gives a final response, and returns the last result. If none
@@ -130,6 +135,9 @@ func (t *attempts) round(ctx context.Context) (last result, failed []result) {
 				c.setReferrer(other, bases[i])
 			}
 			bases = appendNew(bases, last.signers...)
+		}
+		if errors.Is(last.err, errNoneAccepts) {
+			i = max(i, planned-1) // all of them were dialed
 		}
 	}
 	return last, failed
@@ -289,12 +297,14 @@ func (t *attempts) try(ctx context.Context, base string) result {
 	r, to := t.attempt(ctx, base)
 	t.others = nil // no other node can replace the leader, and a round skips once for each turn
 	if to != "" {
+		connected := r.signers // listed by a node that may not reach the leader itself
 		if !t.follows(referral{base, to}) {
-			r = result{err: wire.Errorf(wire.NotLeader, "redirected to %s, which does not answer: the leader is changing", to), retry: true}
+			r = result{err: wire.Errorf(wire.NotLeader, "redirected to the leader at %s, which does not answer", to), retry: true}
 		} else if r, to = t.attempt(ctx, to); to != "" {
 			r = result{err: wire.Errorf(wire.NotLeader, "redirected twice: the leader is changing"), retry: true}
 		}
 		r.answered = true // the node itself answered; a new leader will follow the one that is gone
+		r.signers = appendNew(r.signers, connected...)
 	}
 	if r.err != nil && !errors.Is(r.err, errNotModified) {
 		if r.retry && (!r.answered || t.call.deadline > 0 && cannotSign(r.err)) {

@@ -115,6 +115,44 @@ func TestChangeInPartialPartition(t *testing.T) {
 	}
 }
 
+// The only configured node knows the leader, but cannot connect to it.
+func TestChangeAfterOneWayBreak(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader := quietTLS(t, nil, operating("key.revoke"))
+		redirect := func(w http.ResponseWriter, r *http.Request) {
+			http.Redirect(w, r, leader.URL, http.StatusTemporaryRedirect)
+		}
+		connected := quietTLS(t, nil, tunnelingTo(t, leader, redirect))
+		cutOff := quietTLS(t, nil, tunnelingTo(t, connected, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(wire.HeaderConnected, hostOf(connected.URL))
+			redirect(w, r)
+		}))
+		c := newClient(t, Config{Addrs: []string{cutOff.URL}, CA: poolOf([]*x509.Certificate{leader.Certificate()}),
+			Dial: dropping(t, leader), Timeout: 5 * time.Second})
+		if _, err := c.operate(t.Context(), wire.PathKey, "ci", struct{}{}, nil); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestPatienceLimitsDialsBehindPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		addrs := []string{startNode(t, refusing(wire.Behind)).URL}
+		var majority []*httptest.Server
+		for range 3 {
+			n := startNode(t, refusing(wire.Internal))
+			majority = append(majority, n.Server)
+			addrs = append(addrs, n.URL)
+		}
+		c := newClient(t, Config{Addrs: addrs, Dial: dropping(t, majority...), Timeout: time.Minute})
+		began := time.Now()
+		_, err := c.Status(t.Context(), Patience(time.Second))
+		if took := time.Since(began); wire.CodeOf(err) != wire.Behind || took > minConnectWait {
+			t.Errorf("got %v after %v, want %s within %v", err, took, wire.Behind, minConnectWait)
+		}
+	})
+}
+
 func TestUnreachableNodesAreSkippedTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		signs := func(w http.ResponseWriter, _ *http.Request) { answer(w, 1, 1, wire.Signature{Node: "n1"}) }

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -14,6 +16,20 @@ import (
 type skipError struct{ next string }
 
 func (*skipError) Error() string { return "it does not accept connections" }
+
+// errNoneAccepts ends an attempt when the call's patience is over, and no remaining node has accepted a
+// connection. Behind a partition, each of them would otherwise use up a dial timeout.
+var errNoneAccepts = errors.New("it does not accept connections")
+
+// minConnectWait is how long the remaining nodes have even then.
+const minConnectWait = 3 * directTimeout
+
+// isImpatient reports whether the next attempt may end with errNoneAccepts. A redirect may not, nor may
+// an attempt among nodes that a tunnel might reach.
+func (t *attempts) isImpatient() bool {
+	referred := func(base string) bool { return t.client.referrer(hostOf(base)) != "" }
+	return len(t.others) > 0 && t.patienceApplies() && !slices.ContainsFunc(t.others, referred)
+}
 
 type connectSignalKey struct{}
 
@@ -31,7 +47,7 @@ func withoutConnectSignal(ctx context.Context) context.Context {
 }
 
 // skipIfUnreachable calls cancel with a *skipError if one of t.others accepts a connection before
-// base does. It returns the context for the request, and a function to call after it.
+// base does, or with errNoneAccepts. It returns the context for the request, and a function to call after it.
 func (t *attempts) skipIfUnreachable(ctx context.Context, base string, cancel context.CancelCauseFunc) (_ context.Context, stop func() bool) {
 	connected, others, dial := new(atomic.Bool), t.others, t.client.trips.dial
 	timer := time.AfterFunc(directTimeout, func() {
@@ -51,5 +67,17 @@ func (t *attempts) skipIfUnreachable(ctx context.Context, base string, cancel co
 			}()
 		}
 	})
-	return context.WithValue(ctx, connectSignalKey{}, connected), timer.Stop
+	stop = timer.Stop
+	if t.isImpatient() {
+		giveUp := time.AfterFunc(max(t.call.patience-time.Since(t.began), minConnectWait), func() {
+			if !connected.Load() {
+				cancel(errNoneAccepts)
+			}
+		})
+		stop = func() bool {
+			giveUp.Stop()
+			return timer.Stop()
+		}
+	}
+	return context.WithValue(ctx, connectSignalKey{}, connected), stop
 }
