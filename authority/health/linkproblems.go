@@ -123,8 +123,10 @@ func (p *problems) brokenLinks() {
 		if slices.ContainsFunc(cut, (*lifecycle.Node).Signs) {
 			message += ", and cannot sign"
 		}
-		if t.witness != nil && slices.ContainsFunc(cut, func(n *lifecycle.Node) bool { return n.ID == p.Self }) {
-			hint += "; until then, " + useNodeHint(t.witness)
+		if slices.ContainsFunc(cut, func(n *lifecycle.Node) bool { return n.ID == p.Self }) {
+			if other := p.connectedNode(t); other != nil {
+				hint += "; until then, " + useNodeHint(other)
+			}
 		}
 		p.add(warning, codeLinkDown, linkSubject(pairs), hint, "%s", message)
 	}

@@ -218,6 +218,22 @@ func (s Status) hasNewerLeader(h NodeHealth) bool {
 	return own == nil || *own > *h.Staleness+justHeard
 }
 
+// connectedNode returns another node that responds to this one and reaches the leader, or nil. There is
+// no witness after a break in one direction, because this node still receives the leader's heartbeats.
+func (s Status) connectedNode(t Topology) *lifecycle.Node {
+	if t.witness != nil {
+		return t.witness
+	}
+	for _, n := range s.Members() {
+		network := s.Known.Nodes[n.ID].Network
+		follows := network != nil && network.Leader == t.leader && !t.separates(n.ID, t.leader)
+		if follows && n.ID != s.Self && s.responds(n.ID) && !t.Broken(s.Self, n.ID) && !n.Distrusted() {
+			return n
+		}
+	}
+	return nil
+}
+
 // hasLeader reports whether any node is known to have a leader.
 func (t Topology) hasLeader() bool { return t.leader != "" || t.witness != nil }
 

@@ -243,6 +243,10 @@ func TestLinkMessages(t *testing.T) {
 		{name: "regions", self: 4, some: []int{0, 1}, others: []int{2, 3, 5}, not: `no_spare_voter|no_lease`,
 			want: `^link_down node1,node2,node3,node4,node6: the links between node3, node4, node6 \(eu\) and node1, node2 \(us\) are down.*node3, node4, node6 are cut off from the leader node1.*MTU`},
 		{name: "one direction", want: `down for connections from node3,`, not: `cut off`, change: func(s *health.Status) { setLink(s, 2, 4, down) }},
+		{name: "one direction to the leader", self: 4, want: `cut off from the leader node1.*until then, use node3`, change: func(s *health.Status) {
+			setLink(s, 4, 0, down)
+			setLink(s, 4, 1, down)
+		}},
 		{name: "one failure", not: `link_down`, change: func(s *health.Status) {
 			setLink(s, 2, 4, health.Link{State: health.LinkTimeout, For: 2 * time.Second, Checked: 2 * time.Second})
 		}},
