@@ -72,7 +72,7 @@ func (s *Service) change(ctx context.Context, req Request, verb access.Verb, key
 		return Result{}, ledger.ErrNotLeader
 	}
 	v := s.ledger.View()
-	if r, done, err := s.replay(v, req); done || err != nil {
+	if r, done, err := s.replay(ctx, v, req); done || err != nil {
 		return r, err
 	}
 	caller, synced, err := s.decideAhead(ctx, v, req, verb, key)
@@ -113,14 +113,20 @@ func (s *Service) confirmRefusal(ctx context.Context, lead ledger.Leadership, re
 	return refused
 }
 
-// replay returns the outcome of an earlier request with the same id.
-func (s *Service) replay(v *state.View, req Request) (Result, bool, error) {
+// replay returns the outcome of an earlier request with the same id. A stalled leader may have applied
+// an entry that the cluster's log lacks, and has then refused to acknowledge it. So the voters must
+// confirm this node first.
+func (s *Service) replay(ctx context.Context, v *state.View, req Request) (Result, bool, error) {
 	op, err := v.Operation(req.Caller.Principal, req.RequestID)
 	if err != nil {
 		return Result{}, false, fmt.Errorf("look the request up: %w", err)
 	}
 	if op == nil {
 		return Result{}, false, nil
+	}
+	if _, err := s.ledger.Read(ctx, ledger.Freshness{Level: ledger.Linearizable}); err != nil {
+		// The cause is not wrapped, because ErrNotLeader would mean that nothing was done.
+		return Result{}, false, fmt.Errorf("%w: the voters have not confirmed this leader: %s", ledger.ErrIndeterminate, err.Error())
 	}
 	o := op.Answer(req.Digest[:])
 	return Result{RequestID: req.RequestID, Outcome: o}, true, o.Err()
@@ -210,7 +216,7 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		// The same request may have been executed since it was looked up. Then its outcome
 		// is the answer, and not a refusal caused by that outcome.
 		if v != known {
-			if r, done, err := s.replay(v, req); done || err != nil {
+			if r, done, err := s.replay(ctx, v, req); done || err != nil {
 				return r, err
 			}
 		}

@@ -158,6 +158,17 @@ func TestStaleFollowerForwardsIfItReachesLeader(t *testing.T) {
 	get[wire.Operation](t, follower.ask("admin", "POST", wire.PathKeys, createCI))
 }
 
+func TestUnconfirmedLeaderAcknowledgesNoRepeat(t *testing.T) {
+	n := start(t)
+	id := newID()
+	n.ledger.LoseNextAnswer()
+	refused(t, n.ask("admin", "POST", wire.PathKeys, createCI, wire.HeaderRequestID, id), wire.OutcomeUnknown)
+	n.ledger.SetStale(true)
+	refused(t, n.ask("admin", "POST", wire.PathKeys, createCI, wire.HeaderRequestID, id), wire.OutcomeUnknown)
+	n.ledger.SetStale(false)
+	get[wire.Operation](t, n.ask("admin", "POST", wire.PathKeys, createCI, wire.HeaderRequestID, id))
+}
+
 func TestReplay(t *testing.T) {
 	n := start(t)
 	id := newID()
