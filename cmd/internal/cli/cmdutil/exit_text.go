@@ -2,6 +2,7 @@ package cmdutil
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/chancery-project/chancery/client"
@@ -34,7 +35,10 @@ func PrintTextError(t *output.Terminal, err error, advice []string) int {
 	return e.Exit
 }
 
-// mergeAttempts lists the failures of several nodes, and each cause only once.
+// ageInText matches a phrase such as "1m2.5s ago", in which the same failure differs between nodes.
+var ageInText = regexp.MustCompile(`\b\d[\d.hm]*s ago\b`)
+
+// mergeAttempts lists the failures of several nodes, and each cause only once, with the first node's age.
 func mergeAttempts(attempts []string) string {
 	var causes []string
 	addrs := map[string][]string{}
@@ -44,13 +48,14 @@ func mergeAttempts(attempts []string) string {
 			return strings.Join(attempts, "; ")
 		}
 		cause = strings.TrimPrefix(cause, "dial tcp "+addr+": connect: ")
-		if addrs[cause] == nil {
+		key := ageInText.ReplaceAllString(cause, "")
+		if addrs[key] == nil {
 			causes = append(causes, cause)
 		}
-		addrs[cause] = append(addrs[cause], addr)
+		addrs[key] = append(addrs[key], addr)
 	}
 	for i, cause := range causes {
-		causes[i] = output.List(addrs[cause]) + ": " + cause
+		causes[i] = output.List(addrs[ageInText.ReplaceAllString(cause, "")]) + ": " + cause
 	}
 	return strings.Join(causes, "; ")
 }

@@ -17,6 +17,13 @@ func TestTextErrorKeepsLinesOfHint(t *testing.T) {
 	}
 }
 
+func TestMergeAttemptsIgnoresAges(t *testing.T) {
+	got := mergeAttempts([]string{"n1:7600: the lease ran out 1m2.5s ago", "n2:7600: the lease ran out 850ms ago"})
+	if want := "n1:7600 and n2:7600: the lease ran out 1m2.5s ago"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestMergeAttempts(t *testing.T) {
 	got := mergeAttempts([]string{
 		"n1:7600: dial tcp n1:7600: connect: connection refused",
