@@ -64,8 +64,9 @@ func transient(err error) bool {
 type nodeCheck func(ctx context.Context, at ...client.Option) (pending string, err error)
 
 // pollNodes waits until check passes on every reachable node. It starts with the configured
-// address, which may be a load balancer that hides the nodes.
-func pollNodes(ctx context.Context, s *cmdutil.Session, c *client.Client, hint string, check nodeCheck) error {
+// address, which may be a load balancer that hides the nodes. A terminal's warning about unreachable
+// nodes says that they "may still" do what risk describes, unless it is empty.
+func pollNodes(ctx context.Context, s *cmdutil.Session, c *client.Client, hint, risk string, check nodeCheck) error {
 	var nodes wire.List[wire.Node]
 	err := poll(ctx, s, hint, func() (pending string, err error) {
 		if pending, err = check(ctx); pending == "" && err == nil {
@@ -107,7 +108,11 @@ func pollNodes(ctx context.Context, s *cmdutil.Session, c *client.Client, hint s
 	})
 	if err == nil && len(skipped) > 0 {
 		slices.Sort(skipped)
-		s.Notef("warning: could not check %s; run chancery status", strings.Join(skipped, ", "))
+		unchecked := strings.Join(skipped, ", ")
+		if risk != "" && s.ReplacesReceipts() {
+			unchecked += ", which may still " + risk
+		}
+		s.Notef("warning: could not check %s; run chancery status", unchecked)
 	}
 	return err
 }
@@ -139,7 +144,7 @@ func issuerCheck(c *client.Client, name string, version uint64) nodeCheck {
 func AwaitIssuer(s *cmdutil.Session, name string) error {
 	ctx, cancel := context.WithTimeout(s.Ctx, propagationTimeout)
 	defer cancel()
-	return pollNodes(ctx, s, s.Conn, "", issuerCheck(s.Conn, name, 0))
+	return pollNodes(ctx, s, s.Conn, "", "", issuerCheck(s.Conn, name, 0))
 }
 
 // FinishIssuer is like Finish, but then waits until every reachable node can use the issuer, unless
@@ -189,7 +194,11 @@ func AwaitPublication(s *cmdutil.Session, op *wire.Operation) {
 	}
 	ctx, cancel := context.WithTimeout(s.Ctx, propagationTimeout)
 	defer cancel()
-	err := pollNodes(ctx, s, s.Conn, "", func(ctx context.Context, at ...client.Option) (string, error) {
+	risk := "serve older data to verifiers"
+	if len(op.Revoked) > 0 {
+		risk = "serve the old revocation list to verifiers"
+	}
+	err := pollNodes(ctx, s, s.Conn, "", risk, func(ctx context.Context, at ...client.Option) (string, error) {
 		var node string
 		onResponse := client.OnAnswer(func(addr string, h http.Header) { node = cmp.Or(h.Get(wire.HeaderNode), addr) })
 		there, err := s.Conn.Operation(ctx, op.RequestID, append(at, onResponse)...)
@@ -242,7 +251,7 @@ func AwaitVersion(s *cmdutil.Session, name string, version uint64, stage Stage) 
 			version = max(version, v.Version)
 		}
 	}
-	err = pollNodes(s.Ctx, s, c, "chancery key show "+name, func(ctx context.Context, at ...client.Option) (string, error) {
+	err = pollNodes(s.Ctx, s, c, "chancery key show "+name, "", func(ctx context.Context, at ...client.Option) (string, error) {
 		key, err := c.Key(ctx, name, at...)
 		if err != nil {
 			return "", err

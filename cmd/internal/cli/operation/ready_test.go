@@ -148,3 +148,22 @@ func TestOlderNodeGetsUpgradeHint(t *testing.T) {
 		}
 	}
 }
+
+func TestUncheckedNodesMayServeOlderData(t *testing.T) {
+	respond := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == wire.PathNodes {
+			clitest.Respond(w, wire.List[wire.Node]{Items: []wire.Node{{Name: "n2", Addrs: lifecycle.Addrs{API: "http://127.0.0.1:1"}}}})
+			return
+		}
+		clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Reached: wire.Published, Complete: true, Published: &wire.PublishedAt{At: 1}})
+	}
+	for format, want := range map[string]string{
+		"text":  "not check n2, which may still serve older data to verifiers",
+		"table": "warning: could not check n2; run chancery status",
+	} {
+		got := clitest.RunUntilTimeout(t, respond, "wait "+clitest.RequestID+" --for published -o "+format)
+		if got.Code != cmdutil.ExitOK || !strings.Contains(strings.Join(strings.Fields(got.Stdout+got.Stderr), " "), want) {
+			t.Errorf("-o %s: got %+v, want %q", format, got, want)
+		}
+	}
+}
