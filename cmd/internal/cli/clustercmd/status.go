@@ -90,7 +90,7 @@ func readStatus(s *cmdutil.Session) (*wire.Status, error) {
 	if _, seen := s.Conn.Seen(); st.Position.Index < seen && cmdutil.CutOffMessage(st) == "" {
 		st.Problems = append(st.Problems, wire.Problem{Severity: wire.Warning, Code: string(wire.Behind), Subject: st.AnsweredBy,
 			Message: fmt.Sprintf("%s is missing changes: it is at entry %d, and this client has already seen entry %d", st.AnsweredBy, st.Position.Index, seen),
-			Hint:    "start any stopped nodes, which may have those changes"})
+			Hint:    "use a node in another region, or start any stopped nodes, which may have those changes"})
 	}
 	return st, nil
 }

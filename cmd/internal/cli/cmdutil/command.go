@@ -151,7 +151,7 @@ func (c *Command) execute(ctx *cli.Context) error {
 	}
 	defer s.close()
 	s.Sentence = c.Sentence
-	return s.finishText(s.addContextFileHint(s.addCause(c.Run(s))))
+	return s.finishText(s.addContextFileHint(s.addCause(c.Run(s), c.Mutates || c.Sentence != "")))
 }
 
 func (c *Command) checkArgs(name string, args []string) error {

@@ -134,7 +134,7 @@ func describeRefusal(err error) ErrorInfo {
 				out.Hint = refused.Hint
 			}
 			if refused.Code == wire.IsStale {
-				out.Hint = "retry with --stale to accept outdated results; to see which nodes are down: chancery status"
+				out.Hint = staleReadHint
 			}
 		}
 	case errors.As(err, &refused):

@@ -27,19 +27,32 @@ func (s *Session) tellAge(_ string, h http.Header) {
 }
 
 // causeTimeout limits the request with which the text format explains a change that found no leader.
-const causeTimeout = 2 * time.Second
+// Behind a partition, a node takes two seconds to find out which others respond.
+const causeTimeout = 4 * time.Second
+
+const (
+	staleReadHint  = "retry with --stale to accept outdated results; to see which nodes are down: chancery status"
+	noMajorityHint = "a change needs a node that reaches the leader and a majority of the voters: use one in another region with --addr, or run chancery status"
+)
 
 // addCause tells what the cluster lacks if no node could answer a read without a leader. The text
-// format does the same for a change, in place of each node's error.
-func (s *Session) addCause(err error) error {
+// format does the same for a change, in place of each node's error. A command that changes something
+// often fails at a read, but the hint for reads does not apply to it.
+func (s *Session) addCause(err error, changes bool) error {
 	gone, ok := errors.AsType[*client.Unavailable](err)
 	if !ok || s.Conn == nil {
 		return err
 	}
 	switch code := wire.CodeOf(gone.Err); {
-	case code == wire.IsStale:
-		if cause := s.quorumProblem(s.Ctx); cause != "" {
-			return &Error{ErrorInfo: ErrorInfo{Message: cause}, Cause: err}
+	case code == wire.IsStale || code == wire.Behind:
+		info := ErrorInfo{Message: s.quorumProblem(s.Ctx)}
+		leaderless := code == wire.IsStale || info.Message != ""
+		hasOwnHint := DescribeError(err).Hint != DescribeError(gone).Hint
+		if changes && leaderless && !hasOwnHint {
+			info.Hint = noMajorityHint
+		}
+		if info.Message != "" || info.Hint != "" {
+			return &Error{ErrorInfo: info, Cause: err}
 		}
 	case code == wire.NotLeader && s.text.stderr != nil:
 		ctx, cancel := context.WithTimeout(s.Context.Context, causeTimeout)
@@ -54,7 +67,7 @@ func (s *Session) addCause(err error) error {
 
 // quorumProblem returns the status message about a missing leader, or "" if there is none.
 func (s *Session) quorumProblem(ctx context.Context) string {
-	now, err := s.Conn.Status(ctx)
+	now, err := s.Conn.Status(ctx, client.Consistency(wire.Stale)) // the node may lack what this client has seen
 	if err != nil {
 		return "" // the nodes that answered before do not answer any more
 	}
