@@ -2,11 +2,13 @@ package issuing
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -40,7 +42,12 @@ func (s *Service) Download(ctx context.Context, caller authority.Caller, c *life
 	return Find(s.Ledger.View(), c.Serial) // it may have been revoked during the sync
 }
 
+// recordRelease first has the voters confirm this node's state. A stalled leader may have applied a
+// record that the cluster's log lacks, and nobody could revoke that certificate.
 func (s *Service) recordRelease(ctx context.Context, req signing.Request, verb string, serial lifecycle.Serial) error {
+	if _, err := s.Ledger.Read(ctx, ledger.Freshness{Level: ledger.Linearizable}); err != nil {
+		return fmt.Errorf("confirm the record of certificate %s: %w", serial, err)
+	}
 	if err := s.Signer.RecordStoredRelease(ctx, req, verb, serial); err != nil {
 		return err
 	}

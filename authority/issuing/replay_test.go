@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -96,6 +97,20 @@ func TestRetryFailsWithoutJournal(t *testing.T) {
 	}
 	if is, err := try(c.nodes[1]); is != nil || !errors.Is(err, authority.ErrAudit) {
 		t.Errorf("got %+v, %v", is, err)
+	}
+}
+
+func TestRetryFailsWithoutQuorum(t *testing.T) {
+	c := newSharedPKI(t)
+	try := c.orderAttempt(false)
+	c.failAfterCommit(c.nodes[0], try)
+	c.log.SetStale(true)
+	if is, err := try(c.nodes[0]); is != nil || !errors.Is(err, ledger.ErrStale) {
+		t.Errorf("got %+v, %v", is, err)
+	}
+	c.log.SetStale(false)
+	if is := must(try(c.nodes[0])); !is.Replayed {
+		t.Error("the retry issued another certificate")
 	}
 }
 
