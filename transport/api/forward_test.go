@@ -140,10 +140,10 @@ func TestOneWayBreakRefersToConnectedNodes(t *testing.T) {
 			leader.server.Close()
 			follower.ledger.SetStale(stale)
 			if !stale {
-				refused(t, follower.ask("admin", "POST", wire.PathKeys, createCI), wire.OutcomeUnknown)
+				_ = refused(t, follower.ask("admin", "POST", wire.PathKeys, createCI), wire.OutcomeUnknown)
 			}
 			r := follower.ask("admin", "POST", wire.PathKeys, createCI)
-			refused(t, r, wire.NotLeader)
+			_ = refused(t, r, wire.NotLeader)
 			if got := r.header.Get(wire.HeaderConnected); got != connected {
 				t.Errorf("%s = %q, want %q", wire.HeaderConnected, got, connected)
 			}
@@ -162,9 +162,9 @@ func TestUnconfirmedLeaderAcknowledgesNoRepeat(t *testing.T) {
 	n := start(t)
 	id := newID()
 	n.ledger.LoseNextAnswer()
-	refused(t, n.ask("admin", "POST", wire.PathKeys, createCI, wire.HeaderRequestID, id), wire.OutcomeUnknown)
+	_ = refused(t, n.ask("admin", "POST", wire.PathKeys, createCI, wire.HeaderRequestID, id), wire.OutcomeUnknown)
 	n.ledger.SetStale(true)
-	refused(t, n.ask("admin", "POST", wire.PathKeys, createCI, wire.HeaderRequestID, id), wire.OutcomeUnknown)
+	_ = refused(t, n.ask("admin", "POST", wire.PathKeys, createCI, wire.HeaderRequestID, id), wire.OutcomeUnknown)
 	n.ledger.SetStale(false)
 	get[wire.Operation](t, n.ask("admin", "POST", wire.PathKeys, createCI, wire.HeaderRequestID, id))
 }
