@@ -345,7 +345,7 @@ func (n *Node) open() (err error) {
 	if n.wrapStableStore != nil {
 		stable = n.wrapStableStore(stable)
 	}
-	n.raft, err = raft.NewRaft(n.raftConfig(), newOrderedFSM(&signingFSM{durableFSM: durableFSM{watched, n}}), store, stable, snapshots, n.transport)
+	n.raft, err = raft.NewRaft(n.raftConfig(), newOrderedFSM(&signingFSM{durableFSM: durableFSM{watched, n}}), store, stable, snapshots, timedTransport{n.transport})
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}

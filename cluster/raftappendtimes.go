@@ -50,8 +50,17 @@ func (a *appendTimes) worstSince(follower raft.ServerID, since time.Time) (worst
 	return newest, true
 }
 
+// timedTransport is the Transport that a node gives to Raft.
+type timedTransport struct{ *Transport }
+
+// Raft uses these optional interfaces only if its transport has them.
+var (
+	_ raft.WithClose   = timedTransport{}
+	_ raft.WithPreVote = timedTransport{}
+)
+
 // AppendEntries sends a request outside a pipeline, and times it.
-func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t timedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := time.Now()
 	err := t.NetworkTransport.AppendEntries(id, target, args, resp)
 	t.appends.record(id, args, sent, err == nil && resp.Success)
