@@ -162,6 +162,8 @@ func TestPeerThatAcceptsNoConnections(t *testing.T) {
 		l := newCluster(t, 3)
 		leader := l.leader()
 		deaf := l.others(leader)[0]
+		// A node that has never served a request counts as starting, and is reported later.
+		l.eventually("the leader has measured the link", func() bool { return leader.linkTo(deaf).State == LinkUp })
 		time.Sleep(3 * time.Second)
 		for _, m := range l.others(deaf) {
 			l.network.cut(bothPaths, m, deaf)
