@@ -162,21 +162,35 @@ func (s *scenarioRun) partialProblems(n *node, timeout time.Duration) ([]wire.Pr
 }
 
 // awaitNoPartialProblems waits until no node reports a slow disk, a slow key store or a broken
-// link, and every node accepts traffic. It returns how long that took.
+// link, and every node passes for=healthy. It returns how long that took.
+//
+// for=traffic would also fail while a key pair that was created after its node's fault waits for its
+// pre-publication period, which is correct and can outlast the test.
 func (s *scenarioRun) awaitNoPartialProblems() time.Duration {
 	s.t.Helper()
 	began := time.Now()
 	for _, n := range s.c.nodes {
+		logged := time.Now()
 		eventually(s.t, 3*time.Minute, n.name+" reports the end of the faults", func() string {
-			problems, err := s.partialProblems(n, patience)
-			if err == nil && len(problems) == 0 {
-				return s.c.probe(n, "?for=traffic")
+			why := s.whyStillImpaired(n)
+			if why != "" && time.Since(logged) > 10*time.Second {
+				logged = time.Now()
+				s.t.Logf("%s is still impaired after %s: %s", n.name, time.Since(began).Round(time.Second), why)
 			}
-			s.wait(500 * time.Millisecond) // each status makes the node call all others
-			return fmt.Sprint(problems, err)
+			return why
 		})
 	}
 	return time.Since(began)
+}
+
+// whyStillImpaired returns "" if a node reports no slow part or broken link, and passes for=healthy.
+func (s *scenarioRun) whyStillImpaired(n *node) string {
+	problems, err := s.partialProblems(n, patience)
+	if err == nil && len(problems) == 0 {
+		return s.c.probe(n, "?for=healthy")
+	}
+	s.wait(500 * time.Millisecond) // each status makes the node call all others
+	return fmt.Sprint(problems, err)
 }
 
 // checkDelays reports a violation unless the nodes have recorded delayed syncs and signatures.
