@@ -210,21 +210,27 @@ func TestBugRollsBack(t *testing.T) {
 	s := open(t, t.TempDir(), Options{})
 	apply(t, s, batch(1, fsmtest.Script(1)))
 	machine := s.machine
+	setCrash := func(crash func(step string) error) {
+		s.committing.Lock() // a commit in the background calls the hook too
+		defer s.committing.Unlock()
+		s.opts.crash = crash
+	}
 	func() {
 		defer func() {
 			if recover() == nil {
 				t.Error("the bug was hidden")
 			}
 		}()
-		s.opts.crash = func(step string) error {
+		setCrash(func(step string) error {
 			if step == "apply: begin" {
 				s.machine = nil
 			}
 			return nil
-		}
+		})
 		_, _ = s.ApplyBatch(batch(3, [][]byte{fsmtest.CreateKey(2)})) // panics
 	}()
-	s.opts.crash, s.machine = nil, machine
+	s.machine = machine
+	setCrash(nil)
 	apply(t, s, batch(3, [][]byte{fsmtest.CreateKey(2)}))
 }
 
