@@ -82,7 +82,7 @@ func (s *Service) issueNodeTLS(ctx context.Context, v *state.View, n *lifecycle.
 }
 
 // KeepNodeTLS issues and renews the nodes' certificates for the setting tls_names, until ctx ends.
-// It is separate from KeepCertificates, so that names that the issuer cannot certify delay nothing else.
+// It is separate from KeepCertificates, because status reports its failures as another problem.
 func (s *Service) KeepNodeTLS(ctx context.Context) {
 	s.keep(ctx, nodeTLSTasks, new(failureStreak)) // status reports node_tls_missing instead
 }

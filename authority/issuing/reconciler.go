@@ -224,32 +224,32 @@ func sameKey(r *lifecycle.Responder, n *lifecycle.Node) bool {
 func (s *Service) KeepCertificates(ctx context.Context) { s.keep(ctx, Plan, &s.keepFailures) }
 
 func (s *Service) keep(ctx context.Context, plan func(*state.View, lifecycle.NodeID, lifecycle.Instant) []Task, failures *failureStreak) {
-	pause := firstPause
 	var turns takeover
+	var backoff retries
 	for ctx.Err() == nil {
 		v := s.Ledger.View()
 		tasks, rest := turns.ready(plan(v, s.Ledger.NodeID(), s.now()), s.Elapsed())
-		failed := s.makeMissing(ctx, v, tasks)
-		failures.note(failed, s.Clock())
-		changed := s.Ledger.Changed(v.Position().Index)
-		if failed != nil { // only time wakes it
-			rest, changed, pause = min(pause, rest), nil, min(2*pause, maxPause)
-		} else {
-			pause = firstPause
+		// A pass that skips a failed task does not end the streak.
+		if err := s.makeMissing(ctx, v, tasks, &backoff); err != nil || len(backoff.failed) == 0 {
+			failures.note(err, s.Clock())
 		}
 		background.Wait(ctx, minRest) // one pass handles a burst of changes
-		background.Wait(ctx, rest, changed)
+		background.Wait(ctx, min(rest, backoff.next(s.Elapsed())), s.Ledger.Changed(v.Position().Index))
 	}
 }
 
-// makeMissing makes all missing certificates, parents before children, and returns the last error.
-func (s *Service) makeMissing(ctx context.Context, v *state.View, tasks []Task) (failed error) {
+// makeMissing makes the missing certificates that are not waiting for a retry, parents before children,
+// and returns the last error.
+func (s *Service) makeMissing(ctx context.Context, v *state.View, tasks []Task, backoff *retries) (failed error) {
+	tasks = backoff.ready(tasks, s.Elapsed())
 	slices.SortStableFunc(tasks, func(a, b Task) int { return taskOrder(a) - taskOrder(b) })
 	for _, t := range tasks {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := s.Do(ctx, v, t); err != nil {
+		err := s.Do(ctx, v, t)
+		backoff.note(t, err, s.Elapsed())
+		if err != nil {
 			failed = fmt.Errorf("%s certificate of %s: %w", t.Kind, t.Issuer.Name, err)
 			s.Logger.Warn("a certificate of the cluster's own could not be made; it is tried again", "kind", t.Kind, "issuer", t.Issuer.Name, "err", err)
 			continue

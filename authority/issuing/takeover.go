@@ -41,10 +41,11 @@ func certifier(v *state.View, parent lifecycle.KeyID, subject *lifecycle.Instanc
 type taskID struct {
 	kind, parentKID, subjectKID string
 	node                        lifecycle.NodeID
+	former                      string // Task.Former
 }
 
 func (t *Task) id() taskID {
-	id := taskID{kind: t.Kind}
+	id := taskID{kind: t.Kind, former: string(t.Former)}
 	if t.Parent != nil {
 		id.parentKID = t.Parent.KID
 	}
