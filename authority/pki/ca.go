@@ -56,8 +56,8 @@ type CA struct {
 
 	policyWarnings []string // for certificates without a policy of Cert
 
-	pathLen     int
-	limits      []limits                         // of each certificate in the chain that restricts names or purposes
+	limits      ChainLimits                      // of Cert and all known certificates above it
+	limited     bool                             // one of them restricts names or purposes
 	chain       []*x509.Certificate              // Cert, and those above it up to the last one with name constraints
 	constrained bool                             // a certificate in the chain has name constraints
 	proven      atomic.Pointer[x509.Certificate] // a leaf that was verified, which proves the chain for all others: see verifyLeaf
@@ -72,7 +72,7 @@ func NewCA(cert *x509.Certificate, alg lifecycle.Algorithm, links Links, chain .
 	}
 	above := constraining(chain)
 	ca := &CA{Cert: cert, Links: links, alg: alg, trial: key, roots: x509.NewCertPool(), inter: x509.NewCertPool(),
-		pathLen: chainPathLen(cert, chain), constrained: constrained(cert) || len(above) > 0}
+		constrained: constrained(cert) || len(above) > 0}
 	ca.policyWarnings = PolicyWarnings(append([]*x509.Certificate{cert}, chain...)...)
 	parent := *cert
 	parent.PublicKey = nil
@@ -80,6 +80,7 @@ func NewCA(cert *x509.Certificate, alg lifecycle.Algorithm, links Links, chain .
 	if ca.limits, err = chainLimits(append([]*x509.Certificate{cert}, chain...)); err != nil {
 		return nil, err
 	}
+	ca.limited = slices.ContainsFunc(ca.limits, func(l Limits) bool { return l.limitsNames() || l.limitsPurposes() })
 	ca.chain = append([]*x509.Certificate{cert}, above...)
 	return ca, ca.buildTrialChain(ca.chain)
 }

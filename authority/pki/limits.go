@@ -6,39 +6,80 @@ import (
 	"encoding/asn1"
 	"fmt"
 	"net"
+	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/chancery-project/chancery/fsm/compose"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 const oidAnyPurpose = "2.5.29.37.0"
 
-// limits are the restrictions that one CA certificate places on all certificates below it, as far
-// as crypto/x509 ignores them or departs from RFC 5280 section 4.2.1.10.
-type limits struct {
-	ca       *x509.Certificate
-	between  []*x509.Certificate // the CA certificates from the issuer up to, but without, ca
-	purposes []string            // OIDs of the extended key usages; nil = unrestricted
+// Limits are the restrictions that one CA certificate places on all certificates below it.
+type Limits struct {
+	Subject string // of the CA certificate
+	PathLen int    // -1 means no limit
+	Names   lifecycle.NameConstraints
+
+	cert     *x509.Certificate // nil if the certificate is not signed yet
+	purposes []string          // OIDs of the extended key usages; nil = unrestricted
 
 	permittedSubjects, excludedSubjects []pkix.RDNSequence
 	constrainsUPNs                      bool
 }
 
-// chainLimits returns the limits of the certificates that have any. chain begins with the issuer.
-func chainLimits(chain []*x509.Certificate) (all []limits, err error) {
-	for i, c := range chain {
-		l := limits{ca: c, between: chain[:i], purposes: purposesOf(c)}
-		constraints := extensionValue(c, oidNameConstraints)
-		if constraints != nil {
-			if err := l.parseConstraints(constraints); err != nil {
-				return nil, fmt.Errorf("read the name constraints of CA %q: %w", c.Subject, err)
-			}
-		}
-		if constraints != nil || l.purposes != nil {
-			all = append(all, l)
+// LimitsOf returns the limits of a CA certificate.
+func LimitsOf(c *x509.Certificate) (Limits, error) {
+	l := Limits{Subject: c.Subject.String(), PathLen: c.MaxPathLen, Names: compose.NameConstraints(c), cert: c, purposes: purposesOf(c)}
+	if !c.BasicConstraintsValid { // a root of version 1
+		l.PathLen = -1
+	}
+	if constraints := extensionValue(c, oidNameConstraints); constraints != nil {
+		if err := l.parseConstraints(constraints); err != nil {
+			return l, fmt.Errorf("read the name constraints of CA %q: %w", c.Subject, err)
 		}
 	}
-	return all, nil
+	return l, nil
 }
+
+// LimitsOfTerms returns the limits of a CA certificate that follows an issuer's settings.
+func LimitsOfTerms(t *lifecycle.IssuerTerms) Limits {
+	return Limits{Subject: subjectOf(t, t.CommonName).String(), PathLen: t.PathLen, Names: ScopeOfTerms(t).Names, purposes: purposeOIDs(t.ExtendedUsage)}
+}
+
+// WithPurposesOf returns l with the purposes of other, unless it has its own.
+func (l Limits) WithPurposesOf(other Limits) Limits {
+	if l.purposes == nil {
+		l.purposes = other.purposes
+	}
+	return l
+}
+
+// purposeOIDs replaces the names of well-known purposes with their object identifiers.
+func purposeOIDs(purposes []string) (oids []string) {
+	for _, purpose := range purposes {
+		for oid, name := range oidNames {
+			if name == purpose {
+				purpose = oid
+			}
+		}
+		if purpose == compose.AnyPurpose {
+			purpose = oidAnyPurpose
+		}
+		oids = append(oids, purpose)
+	}
+	return oids
+}
+
+func (l *Limits) limitsPurposes() bool {
+	return l.purposes != nil && !slices.Contains(l.purposes, oidAnyPurpose)
+}
+
+func (l *Limits) limitsNames() bool { return !l.Names.Empty() || l.limitsOtherNames() }
+
+// limitsOtherNames reports whether there are name constraints of a kind that settings cannot express.
+func (l *Limits) limitsOtherNames() bool { return l.cert != nil && !enforceableConstraints(l.cert) }
 
 func extensionValue(c *x509.Certificate, id asn1.ObjectIdentifier) []byte {
 	for _, e := range c.Extensions {
@@ -57,7 +98,7 @@ func purposesOf(c *x509.Certificate) []string {
 }
 
 // parseConstraints reads the name forms that crypto/x509 skips and that our certificates can have.
-func (l *limits) parseConstraints(der []byte) error {
+func (l *Limits) parseConstraints(der []byte) error {
 	type subtree struct{ Base asn1.RawValue }
 	var constraints struct {
 		Permitted []subtree `asn1:"optional,tag:0"`
@@ -90,40 +131,39 @@ func (l *limits) parseConstraints(der []byte) error {
 	return nil
 }
 
-// checkLimits checks a trial certificate against the limits of the whole chain.
+// checkLimits checks a trial certificate against the limits of the whole chain, as far as
+// crypto/x509 ignores them or departs from RFC 5280 section 4.2.1.10.
 func (ca *CA) checkLimits(c *x509.Certificate) error {
-	for _, l := range ca.limits {
-		if err := l.checkPurposes(c); err != nil {
+	if !ca.limited {
+		return nil
+	}
+	claims := ClaimsOf(c)
+	for i := range ca.limits {
+		l := &ca.limits[i]
+		if excess := l.excessPurposes(claims); excess != "" {
+			return fmt.Errorf("the extended key usage of CA %q allows only %s, but the profile is for %s: choose another profile or issuer",
+				l.Subject, describePurposes(l.purposes), excess)
+		}
+		if err := l.checkNames(claims); err != nil {
 			return err
 		}
-		if err := l.checkNames(c); err != nil {
+		if err := ca.limits.checkBetween(i, l.checkNames); err != nil {
 			return err
-		}
-		for _, between := range l.between {
-			if err := l.checkNames(between); err != nil && !SelfIssued(between) {
-				return fmt.Errorf("the certificate of CA %q is invalid: %w", between.Subject, err)
-			}
 		}
 	}
 	return nil
 }
 
-// checkPurposes requires every purpose of c to be one of the CA's. A CA certificate without
-// purposes is allowed, because verifiers apply the limit to the certificates below it.
-func (l *limits) checkPurposes(c *x509.Certificate) error {
-	if l.purposes == nil || slices.Contains(l.purposes, oidAnyPurpose) {
-		return nil
+// excessPurposes describes the purposes of a certificate that are not the CA's, or returns "". A CA
+// certificate without purposes has none, because verifiers apply the limit to the certificates below it.
+func (l *Limits) excessPurposes(c *Claims) string {
+	switch {
+	case !l.limitsPurposes():
+		return ""
+	case len(c.purposes) == 0 && !c.isCA:
+		return "any purpose"
 	}
-	requested := purposesOf(c)
-	excess := describePurposes(without(requested, l.purposes))
-	if len(requested) == 0 && !c.IsCA {
-		excess = "any purpose"
-	}
-	if excess == "" {
-		return nil
-	}
-	return fmt.Errorf("the extended key usage of CA %q allows only %s, but the profile is for %s: choose another profile or issuer",
-		l.ca.Subject, describePurposes(l.purposes), excess)
+	return describePurposes(without(c.purposes, l.purposes))
 }
 
 func describePurposes(oids []string) string {
@@ -134,45 +174,100 @@ func describePurposes(oids []string) string {
 	return strings.Join(names, ", ")
 }
 
-func (l *limits) checkNames(c *x509.Certificate) error {
-	emails := slices.Clone(c.EmailAddresses)
-	for _, a := range CertificateSubject(c) {
+// checkHosts checks the DNS names and IP addresses of a certificate.
+func (l *Limits) checkHosts(c *Claims) error {
+	for _, name := range c.names.DNS {
+		if err := l.checkDNS("DNS name", name); err != nil {
+			return err
+		}
+	}
+	for _, ip := range c.names.IPs {
+		if !(CAScope{Names: l.Names}).permitsIP(ip) {
+			return l.forbids("IP address", ip, l.Names.PermittedIPs, l.Names.ExcludedIPs)
+		}
+	}
+	// OpenSSL takes such a common name for a DNS name; see subject.go.
+	cn := c.subject.commonName()
+	if !c.isCA && len(c.names.DNS) == 0 && strings.Contains(cn, ".") && !strings.HasPrefix(cn, "*") && looksLikeHost(cn) {
+		return l.checkDNS("common name", cn)
+	}
+	return nil
+}
+
+func (l *Limits) checkDNS(form, name string) error {
+	lower := strings.ToLower(name)
+	covers := func(domain string) bool { return domain == "" || coversDomain(domain, lower) }
+	excludes := func(domain string) bool { // a wildcard also stands for each name that it matches
+		_, parent, _ := strings.Cut(domain, ".")
+		return covers(domain) || lower == "*."+parent
+	}
+	permitted := len(l.Names.PermittedDNS) == 0 || slices.ContainsFunc(l.Names.PermittedDNS, covers)
+	if permitted && !slices.ContainsFunc(l.Names.ExcludedDNS, excludes) {
+		return nil
+	}
+	return l.forbids(form, name, l.Names.PermittedDNS, l.Names.ExcludedDNS)
+}
+
+func (l *Limits) forbids(form, name string, permitted, excluded []string) error {
+	var rules []string
+	if len(permitted) > 0 {
+		rules = append(rules, "permit only "+strings.Join(permitted, ", "))
+	}
+	if len(excluded) > 0 {
+		rules = append(rules, "exclude "+strings.Join(excluded, ", "))
+	}
+	return fmt.Errorf("%s %q is not permitted by the name constraints of CA %q, which %s", form, name, l.Subject, strings.Join(rules, " and "))
+}
+
+// checkNames checks the names of a certificate that checkHosts does not.
+func (l *Limits) checkNames(c *Claims) error {
+	emails := slices.Clone(c.names.Emails)
+	for _, a := range c.subject {
 		if a.OID == oidEmailAddress { // OpenSSL checks it even if there are alternative names
 			emails = append(emails, a.Value)
 		}
 	}
 	for _, email := range emails {
-		if err := l.checkName("email address", email, l.ca.PermittedEmailAddresses, l.ca.ExcludedEmailAddresses,
+		if err := l.checkName("email address", email, l.Names.PermittedEmails, l.Names.ExcludedEmails,
 			func(constraint string) bool { return coversEmail(constraint, email) }); err != nil {
 			return err
 		}
 	}
-	for _, uri := range c.URIs {
-		host := strings.ToLower(uri.Hostname())
-		if len(l.ca.PermittedURIDomains)+len(l.ca.ExcludedURIDomains) > 0 && !isDomainName(host) {
-			return fmt.Errorf("URI %q is not permitted: CA %q has name constraints for URIs, which require a domain name as the host", uri, l.ca.Subject)
-		}
-		if err := l.checkName("URI", uri.String(), l.ca.PermittedURIDomains, l.ca.ExcludedURIDomains,
-			func(constraint string) bool { return coversHost(strings.ToLower(constraint), host) }); err != nil {
+	for _, uri := range c.names.URIs {
+		if err := l.checkURI(uri); err != nil {
 			return err
 		}
 	}
-	if upns := certificateUPNs(c); l.constrainsUPNs && len(upns) > 0 {
-		return fmt.Errorf("UPN %q is not permitted: CA %q has name constraints for UPNs, which are not supported", upns[0], l.ca.Subject)
+	if l.constrainsUPNs && len(c.names.UPNs) > 0 {
+		return fmt.Errorf("UPN %q is not permitted: CA %q has name constraints for UPNs, which are not supported", c.names.UPNs[0], l.Subject)
 	}
-	return l.checkSubject(c)
+	return l.checkSubject(c.rdns)
+}
+
+func (l *Limits) checkURI(uri string) error {
+	if len(l.Names.PermittedURIs)+len(l.Names.ExcludedURIs) == 0 {
+		return nil
+	}
+	var host string
+	if parsed, err := url.Parse(uri); err == nil {
+		host = strings.ToLower(parsed.Hostname())
+	}
+	if !isDomainName(host) {
+		return fmt.Errorf("URI %q is not permitted: CA %q has name constraints for URIs, which require a domain name as the host", uri, l.Subject)
+	}
+	return l.checkName("URI", uri, l.Names.PermittedURIs, l.Names.ExcludedURIs, func(constraint string) bool { return coversHost(constraint, host) })
 }
 
 // checkName checks one name against the constraints for its form. Verifiers disagree on an empty
 // constraint, so it permits nothing and excludes everything.
-func (l *limits) checkName(form, name string, permitted, excluded []string, matches func(constraint string) bool) error {
+func (l *Limits) checkName(form, name string, permitted, excluded []string, matches func(constraint string) bool) error {
 	if len(permitted) > 0 && !slices.ContainsFunc(permitted, matches) {
 		return fmt.Errorf("%s %q is not permitted by the name constraints of CA %q, which allow only %q (a host includes no subdomains; .HOST includes only subdomains)",
-			form, name, l.ca.Subject, permitted)
+			form, name, l.Subject, permitted)
 	}
 	for _, constraint := range excluded {
 		if constraint == "" || matches(constraint) {
-			return fmt.Errorf("%s %q is excluded by constraint %q of CA %q", form, name, constraint, l.ca.Subject)
+			return fmt.Errorf("%s %q is excluded by constraint %q of CA %q", form, name, constraint, l.Subject)
 		}
 	}
 	return nil
@@ -183,20 +278,16 @@ func isDomainName(host string) bool {
 }
 
 // checkSubject checks the directory name constraints, which do not apply to an empty subject.
-func (l *limits) checkSubject(c *x509.Certificate) error {
-	if len(l.permittedSubjects)+len(l.excludedSubjects) == 0 || len(c.Subject.Names) == 0 {
+func (l *Limits) checkSubject(subject pkix.RDNSequence) error {
+	if len(subject) == 0 {
 		return nil
-	}
-	var subject pkix.RDNSequence
-	if _, err := asn1.Unmarshal(c.RawSubject, &subject); err != nil {
-		return fmt.Errorf("read the subject: %w", err)
 	}
 	covers := func(base pkix.RDNSequence) bool { return coversSubject(base, subject) }
 	if len(l.permittedSubjects) > 0 && !slices.ContainsFunc(l.permittedSubjects, covers) {
-		return fmt.Errorf("subject %q is not permitted by the name constraints of CA %q, which allow only subjects below %q", subject, l.ca.Subject, l.permittedSubjects)
+		return fmt.Errorf("subject %q is not permitted by the name constraints of CA %q, which allow only subjects below %q", subject, l.Subject, l.permittedSubjects)
 	}
 	if i := slices.IndexFunc(l.excludedSubjects, covers); i >= 0 {
-		return fmt.Errorf("subject %q is excluded by constraint %q of CA %q", subject, l.excludedSubjects[i], l.ca.Subject)
+		return fmt.Errorf("subject %q is excluded by constraint %q of CA %q", subject, l.excludedSubjects[i], l.Subject)
 	}
 	return nil
 }

@@ -145,8 +145,11 @@ func (ca *CA) verifierWarnings(c *x509.Certificate) (warnings []string) {
 		warnings = append(warnings, ca.policyWarnings...)
 	}
 	for _, l := range ca.limits {
-		if unlisted := without(purposesOf(c), l.purposes); slices.Contains(l.purposes, oidAnyPurpose) && len(unlisted) > 0 {
-			warnings = append(warnings, fmt.Sprintf("OpenSSL may reject the certificate, because CA %q allows %s only through anyExtendedKeyUsage", l.ca.Subject, describePurposes(unlisted)))
+		if !slices.Contains(l.purposes, oidAnyPurpose) {
+			continue
+		}
+		if unlisted := without(purposesOf(c), l.purposes); len(unlisted) > 0 {
+			warnings = append(warnings, fmt.Sprintf("OpenSSL may reject the certificate, because CA %q allows %s only through anyExtendedKeyUsage", l.Subject, describePurposes(unlisted)))
 		}
 	}
 	return warnings

@@ -25,15 +25,7 @@ func looksLikeHost(name string) bool {
 
 // permitsDNS reports whether no certificate of the chain forbids a DNS name.
 func (ca *CA) permitsDNS(name string) bool {
-	name = strings.ToLower(name)
-	covers := func(domain string) bool { return domain == "" || coversDomain(strings.ToLower(domain), name) }
-	excludes := func(domain string) bool { // a wildcard also stands for each name that it matches
-		_, parent, _ := strings.Cut(strings.ToLower(domain), ".")
-		return covers(domain) || name == "*."+parent
-	}
-	return !slices.ContainsFunc(ca.chain, func(c *x509.Certificate) bool {
-		return len(c.PermittedDNSDomains) > 0 && !slices.ContainsFunc(c.PermittedDNSDomains, covers) || slices.ContainsFunc(c.ExcludedDNSDomains, excludes)
-	})
+	return !slices.ContainsFunc(ca.limits, func(l Limits) bool { return l.checkDNS("DNS name", name) != nil })
 }
 
 // permitsIP does so for an address.

@@ -140,17 +140,7 @@ func (o *Order) checkCARequest() error {
 }
 
 // PathLen returns how many CA certificates the whole chain allows below this one.
-func (ca *CA) PathLen() int { return ca.pathLen }
-
-func chainPathLen(cert *x509.Certificate, above []*x509.Certificate) int {
-	n := PathLen(cert)
-	for i, c := range above {
-		if c.MaxPathLen >= 0 {
-			n = min(n, c.MaxPathLen-i-1)
-		}
-	}
-	return max(n, 0)
-}
+func (ca *CA) PathLen() int { return max(ca.limits.PathLen(), 0) }
 
 // makeCA turns the template of an end-entity certificate into that of a subordinate CA.
 func (ca *CA) makeCA(t *x509.Certificate, o Order) error {
@@ -160,8 +150,8 @@ func (ca *CA) makeCA(t *x509.Certificate, o Order) error {
 		t.MaxPathLen = want.PathLen // checkCARequest has bounded it
 	}
 	t.MaxPathLenZero = t.MaxPathLen == 0
-	if t.MaxPathLen >= ca.pathLen {
-		return fmt.Errorf("%w: CA %q has path length %d, which does not allow a CA with path length %d", ErrOrder, ca.Cert.Subject.CommonName, ca.pathLen, t.MaxPathLen)
+	if t.MaxPathLen >= ca.PathLen() {
+		return fmt.Errorf("%w: CA %q has path length %d, which does not allow a CA with path length %d", ErrOrder, ca.Cert.Subject.CommonName, ca.PathLen(), t.MaxPathLen)
 	}
 	for _, u := range p.Usage {
 		t.KeyUsage |= caUsages[u]
