@@ -28,7 +28,11 @@ type RevokedCertificate struct {
 	// Successors are its valid renewals that have other keys.
 	Successors []lifecycle.Serial
 
-	// The same for imported certificates. They may include the revoked certificate itself.
+	// OtherValid are its holder's other valid certificates that the fields above do not list: its
+	// predecessors, their other renewals, and those with the same key.
+	OtherValid []lifecycle.Serial
+
+	// As AlsoRevoked and StillValid, for imported certificates. They may include the revoked certificate itself.
 	AlsoRevokedImported, StillValidImported []lifecycle.RawSerial
 
 	// CAWarning is set if it certifies a CA of the cluster that has other valid certificates.
@@ -57,6 +61,9 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 			if err := errors.Join(w.sameKey(v), w.findSuccessors(v), w.findBranches(v)); err != nil {
 				return nil, err
 			}
+		}
+		if err := w.findOtherValid(v); err != nil {
+			return nil, err
 		}
 		if isCACertificate(c) {
 			if w.CAWarning, err = remainingCAWarning(v, c.SPKIHash); err != nil {
@@ -95,11 +102,8 @@ func (w *RevokedCertificate) findBranches(v *state.View) error {
 	if err != nil {
 		return fmt.Errorf("look for renewals with other keys: %w", err)
 	}
-	isFirstKey := func(s lifecycle.Source) bool {
-		return s == lifecycle.FirstKeySource(w.SPKIHash) || s.Kind() == lifecycle.FromFirstKey && slices.Contains(w.Sources, s)
-	}
 	for _, c := range page.Certificates {
-		if slices.ContainsFunc(c.Sources, isFirstKey) && !bytes.Equal(c.SPKIHash, w.SPKIHash) && !slices.Contains(w.Successors, c.Serial) {
+		if hasFirstKeyOf(c, w.Certificate) && !bytes.Equal(c.SPKIHash, w.SPKIHash) && !slices.Contains(w.Successors, c.Serial) {
 			w.Successors = append(w.Successors, c.Serial)
 		}
 	}

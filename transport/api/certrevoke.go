@@ -134,7 +134,7 @@ func (c *call) certsRevoked(op *wire.Operation, done applied) {
 func addRevoked(op *wire.Operation, serial string, g authority.RevokedCertificate) {
 	w := wire.RevokedCertificate{Serial: serial, Subject: g.Subject, Issuer: string(g.Issuer), IssuerSubject: g.IssuerSubject}
 	w.AlsoRevoked, w.StillValid, w.Principal = serialTexts(g.AlsoRevoked), serialTexts(g.StillValid), g.Principal
-	w.Successors = serialTexts(g.Successors)
+	w.Successors, w.OtherValid = serialTexts(g.Successors), serialTexts(g.OtherValid)
 	if g.CAWarning != "" && !slices.Contains(op.Warnings, g.CAWarning) {
 		op.Warnings = append(op.Warnings, g.CAWarning)
 	}

@@ -353,6 +353,7 @@ type RevokedCertificate struct {
 	StillValid    []string `json:"still_valid,omitempty"`  // serial numbers of those that are still valid
 	Principal     string   `json:"principal,omitempty"`    // who can still log in with the key
 	Successors    []string `json:"successors,omitempty"`   // serial numbers of valid renewals with other keys
+	OtherValid    []string `json:"other_valid,omitempty"`  // serial numbers of its holder's other valid certificates, such as its predecessor
 }
 
 // ReleaseCertificates ends the hold of certificates of one issuer.

@@ -321,7 +321,7 @@ func planBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificate
 	}
 	progress := s.StartProgress("checking the revocation")
 	defer progress.Stop()
-	sameKey := map[string]bool{}
+	sameKey, others := map[string]bool{}, otherValid{}
 	for _, issuer := range output.SortedKeys(b.serials) {
 		for batch := range slices.Chunk(b.serials[issuer], size) {
 			in.Issuer, in.Serials = issuer, batch
@@ -329,6 +329,7 @@ func planBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificate
 			if err != nil {
 				return err
 			}
+			others.add(op)
 			for _, cert := range op.Revoked {
 				for _, serial := range cert.AlsoRevoked {
 					sameKey[serial] = true
@@ -342,6 +343,8 @@ func planBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificate
 		}
 	}
 	b.AlsoRevoked = output.SortedKeys(sameKey)
+	others.remove(b.serials)
+	b.Warnings = append(b.Warnings, others.warnings(in.Reason)...)
 	return nil
 }
 
@@ -351,6 +354,7 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 	base := cmp.Or(s.RequestID(), client.NewRequestID())
 	var waiting error
 	var committed []*wire.Operation
+	others := otherValid{}
 	progress := s.StartProgress("revoking certificates")
 	defer progress.Stop()
 	progress.SetTotal(int64(b.Count))
@@ -382,6 +386,7 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 				continue
 			}
 			b.Revoked += len(batch)
+			others.add(op)
 			op.Revoked = nil // saves memory
 			committed = append(committed, op)
 			if visible := progress.Setf("revoking certificates: %d of %d", b.Revoked, b.Count); !visible {
@@ -389,6 +394,8 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 			}
 		}
 	}
+	others.remove(b.serials)
+	b.Warnings = append(b.Warnings, others.warnings(in.Reason)...)
 	progress.Setf("waiting for the CRLs")
 	for _, op := range committed {
 		err := operation.AwaitCRL(s, op)

@@ -30,6 +30,12 @@ func finishNaming(s *cmdutil.Session, sel selection, op *wire.Operation, err err
 		for _, c := range op.Revoked {
 			revokedPairs(&v, &c, op.Plan)
 		}
+		others := otherValid{}
+		others.add(op)
+		for _, warning := range others.warnings(op.Reason) {
+			v.AddField("warning", warning)
+			v.Summary.Warn(warning)
+		}
 		return v
 	})
 }
