@@ -131,6 +131,7 @@ func (c *call) progress(op *wire.Operation, v *state.View, k command.Kind, level
 	op.Reached, op.Complete = wire.Committed, len(levels) == 1
 	op.Committed = &wire.Reached{At: wire.Time(at), Index: o.Index}
 	op.Next = []string{}
+	defer describeUncertified(op, v, k, o)
 	d := descriptions[k]
 	if d.progress != nil {
 		d.progress(c, op, applied{v: v, outcome: o, at: at, levels: levels})

@@ -76,6 +76,10 @@ type Operation struct {
 	NeedsApproval    bool              `json:"needs_approval,omitempty"`    // plan only: the change would open a proposal
 	Verifiers        VerifierCounts    `json:"verifiers,omitzero"`          // a revocation: the machines of its consumers
 	Tested           *Reached          `json:"tested,omitempty"`            // only if the caller waits for it
+
+	// AwaitsCertificate is set while the active version of an external issuer cannot issue, because its
+	// parent has not signed its CA certificate yet.
+	AwaitsCertificate bool `json:"awaits_certificate,omitempty"`
 }
 
 // LiveCertificates counts a principal's certificates that are neither expired nor revoked.

@@ -2,6 +2,7 @@ package keycmd
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/client"
@@ -33,6 +34,10 @@ func explainUncertified(s *cmdutil.Session, sum *output.Summary, op *wire.Operat
 		return true
 	}
 	sum.AddSentence(fmt.Sprintf("Issuing has stopped until a ceremony or its external parent certifies version %d.", version))
+	if csr := "chancery issuer csr " + op.Key; slices.Contains(op.Next, csr) {
+		sum.ReplaceNext(output.Step{Label: "Request its certificate", Command: csr})
+		return true
+	}
 	sum.Note("If its parent is not the root of a kit, run chancery issuer csr " + op.Key + " instead of a ceremony.")
 	sum.ReplaceNext(output.Step{Label: "Start the ceremony", Command: "chancery ceremony request --out FILE"})
 	return true

@@ -16,7 +16,7 @@ var levelMeanings = map[string]string{
 	wire.Approved:     "the change has been approved, if it needs approval, and has been applied",
 	wire.Prepared:     "the new key pairs exist",
 	wire.Published:    "nodes serve the updated public keys or CRLs",
-	wire.Activated:    "the new version is signing",
+	wire.Activated:    "the new version is signing, or waits only for its CA certificate",
 	wire.Fenced:       "all reachable nodes enforce the change, and unreachable nodes have lost their permission to sign",
 	wire.Settled:      "signing requests that were already in progress have finished or timed out",
 	wire.AllConfirmed: "every machine of every required verifier has loaded the updated public keys or revocation lists",

@@ -331,7 +331,12 @@ func levelPairs(v *output.View, op *wire.Operation) {
 			v.AddField(k+" caches expire by", output.Time(p.CachesExpireBy[k]))
 		}
 	}
-	level("active", op.Active)
+	if op.AwaitsCertificate {
+		v.AddField("active", FormatLevel(op.Active)+", but not issuing")
+		v.AddField("warning", op.Key+" cannot issue until a ceremony or its external parent has signed its CA certificate")
+	} else {
+		level("active", op.Active)
+	}
 	level("confirmed", op.Confirmed)
 	level("tested", op.Tested)
 	level("destroyed", op.Destroyed)

@@ -137,7 +137,7 @@ func addStages(sum *output.Summary, op *wire.Operation) {
 	addFence(sum, op)
 	switch {
 	case op.Active == nil:
-	case op.NewVersion != 0 && op.Has(wire.Activated):
+	case op.NewVersion != 0 && op.Has(wire.Activated) && !op.AwaitsCertificate:
 		sum.AddSentence(SignsNow(op.NewVersion))
 	case op.NewVersion != 0:
 		sum.Status = output.Waiting
