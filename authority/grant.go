@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -17,7 +18,7 @@ func (s *Service) GrantPrincipal(ctx context.Context, req Request, r command.Pri
 		return Result{}, err
 	}
 	var warnings []string
-	result, err := s.editPrincipal(ctx, req, r, func(v *state.View, now *command.PrincipalRecord) (err error) {
+	result, err := s.editPrincipal(ctx, req, r.Name, nil, func(v *state.View, now *command.PrincipalRecord) (err error) {
 		r := r
 		if r.Identities, warnings, err = resolveRules(v, r.Name, r.Identities); err != nil {
 			return err
@@ -32,7 +33,20 @@ func (s *Service) GrantPrincipal(ctx context.Context, req Request, r command.Pri
 
 // UngrantPrincipal removes the roles and credentials of r from a principal.
 func (s *Service) UngrantPrincipal(ctx context.Context, req Request, r command.PrincipalRecord) (Result, error) {
-	return s.editPrincipal(ctx, req, r, func(_ *state.View, now *command.PrincipalRecord) error {
+	return s.ungrant(ctx, req, r, nil)
+}
+
+// UngrantCompromised is UngrantPrincipal, and reports the credentials of r as compromised in the same entry.
+func (s *Service) UngrantCompromised(ctx context.Context, req Request, r command.PrincipalRecord) (Result, error) {
+	compromised := compose.Credentials(&r)
+	if len(compromised) == 0 {
+		return Result{}, Refuse(state.Invalid, "specify an SSH key, a client certificate or a JWT rule", "the request has no valid credential to report as compromised")
+	}
+	return s.ungrant(ctx, req, r, compromised)
+}
+
+func (s *Service) ungrant(ctx context.Context, req Request, r command.PrincipalRecord, compromised []lifecycle.Source) (Result, error) {
+	return s.editPrincipal(ctx, req, r.Name, compromised, func(_ *state.View, now *command.PrincipalRecord) error {
 		if !compose.Ungrant(now, &r) {
 			return Refuse(state.Invalid, "chancery principal show "+r.Name, "%s does not have all that shall be taken from it: nothing was changed", r.Name)
 		}
@@ -42,13 +56,13 @@ func (s *Service) UngrantPrincipal(ctx context.Context, req Request, r command.P
 
 // editPrincipal edits the current row, and starts again if the row changes meanwhile. So it
 // cannot restore a role that somebody else removes at the same moment.
-func (s *Service) editPrincipal(ctx context.Context, req Request, r command.PrincipalRecord, edit func(*state.View, *command.PrincipalRecord) error) (Result, error) {
+func (s *Service) editPrincipal(ctx context.Context, req Request, name string, compromised []lifecycle.Source, edit func(*state.View, *command.PrincipalRecord) error) (Result, error) {
 	return s.change(ctx, req, s.orTeam(req, access.PrincipalEdit), "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		// The errors below would reveal the roles of a principal outside a lead's team.
-		if err := deniedIf(v.TeamAccountDenial(v.Principal(req.Caller.Principal), r.Name)); err != nil {
+		if err := deniedIf(v.TeamAccountDenial(v.Principal(req.Caller.Principal), name)); err != nil {
 			return nil, nil, err
 		}
-		old, err := FindPrincipal(v, r.Name)
+		old, err := FindPrincipal(v, name)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -57,7 +71,7 @@ func (s *Service) editPrincipal(ctx context.Context, req Request, r command.Prin
 		if err := edit(v, &edited); err != nil {
 			return nil, nil, err
 		}
-		return &command.AddPrincipal{Principal: edited, Replace: true}, []command.RowRef{state.RefPrincipal(old)}, nil
+		return &command.AddPrincipal{Principal: edited, Replace: true, Compromised: compromised}, []command.RowRef{state.RefPrincipal(old)}, nil
 	})
 }
 

@@ -16,7 +16,7 @@ var urgent = []Code{
 	EntriesLost, codeNoQuorum, codeNoLeader, codeNotVoting, codeDiskFull, codeRecoveryUnconfirmed,
 	// Verifiers accept what they should reject.
 	UnsignedChangeRejected, codeFenceOpen, SharedKeyExposed, RevocationUnpublished, CeremonyDue, RevocationLost, codeLeakedKeyTrusted,
-	codeRevokedAccepted, codeCompromisedLogin,
+	codeRevokedAccepted, codeCompromisedLogin, codeCompromisePending,
 	// A failed node causes many of the problems below.
 	codeKeyStoreFailed, codeKeyStoreSlow, codeDiskSlow, codeClockOff, codeLinkDown, codeCutOff, codeNodeUnreachable,
 	// Verifiers reject what they should accept, or nothing can be signed.

@@ -92,6 +92,7 @@ const (
 	codeRevokedAccepted     Code = "revoked_certificate_accepted"
 	codeNodeKeysPending     Code = "node_keys_pending"
 	codeCompromisedLogin    Code = "compromised_key_registered"
+	codeCompromisePending   Code = "compromise_pending"
 	codeIDPNoKeys           Code = "idp_no_keys"
 	codeJWTRuleInvalid      Code = "jwt_rule_invalid"
 	codeProfileInvalid      Code = "profile_invalid"

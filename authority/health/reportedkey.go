@@ -9,11 +9,8 @@ import (
 // reportedKeys reports the compromised keys that principals and identity providers still have.
 func (p *problems) reportedKeys() {
 	for _, k := range p.View.RegisteredReportedKeys() {
-		name, kind, flag := k.Holder.Name(), "principal", "--cert-of"
-		if k.Key.Kind() == lifecycle.FromSSHKey {
-			flag = "--ssh-key"
-		}
-		hint := fmt.Sprintf("grant a new key, then run chancery principal ungrant %s %s FILE --compromised", name, flag)
+		name, kind := k.Holder.Name(), "principal"
+		hint := fmt.Sprintf("grant a new key, then run chancery principal ungrant %s %s --compromised", name, credentialFlag(k.Key))
 		if k.Holder.Kind() == lifecycle.FromIDP {
 			kind, hint = "identity provider", "replace the key at the provider, then check chancery idp show "+name
 		}

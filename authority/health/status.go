@@ -63,7 +63,7 @@ func (s Status) Findings() []Finding {
 	p.found = append(p.found, s.Keys.found...)
 	p.run(AboutKey, func() { p.kitEscrow(false) })
 	p.run(AboutCertificates, p.certificates, p.profiles)
-	p.run(AboutPrincipals, p.identityProviders, p.adminTokens, p.reportedKeys)
+	p.run(AboutPrincipals, p.identityProviders, p.adminTokens, p.reportedKeys, p.pendingReports)
 	p.run(AboutConsumers, func() { p.consumerTokens(true) }, p.revokedAccepted)
 	p.run(AboutCluster, p.log)
 	return p.found

@@ -52,6 +52,24 @@ func Ungrant(p, less *command.PrincipalRecord) bool {
 	return true
 }
 
+// Credentials returns the sources of the SSH keys, client certificates and JWT rules in a request, without
+// duplicates. It omits an invalid key, which no principal has.
+func Credentials(r *command.PrincipalRecord) []lifecycle.Source {
+	var sources []lifecycle.Source
+	for _, line := range r.SSHKeys {
+		if key, err := sshsig.ParseAuthorizedKey(line); err == nil {
+			sources = append(sources, lifecycle.FromSSHKey.Of(key.Fingerprint()))
+		}
+	}
+	for _, hash := range r.Certs {
+		sources = append(sources, lifecycle.ClientCertSource(hash))
+	}
+	for _, rule := range r.Identities {
+		sources = append(sources, rule.Source())
+	}
+	return union(nil, sources, same)
+}
+
 // selectsRule reports whether a request to remove a rule applies to a stored one. Without the
 // keyword exact, it applies to every rule with that text.
 func selectsRule(stored, requested lifecycle.Identity) bool {

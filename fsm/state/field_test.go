@@ -140,7 +140,7 @@ var fieldTable = []struct {
 	{command.Sample{}, nodeSigned, "KID Signature"},
 
 	// Principals and credentials.
-	{command.AddPrincipal{}, onlyNarrows, "Principal Replace"},
+	{command.AddPrincipal{}, onlyNarrows, "Principal Replace Compromised"},
 	{command.PrincipalRecord{}, derivedField, "Name Kind"},
 	{command.PrincipalRecord{}, onlyNarrows, "Grants SSHKeys Certs Identities SSOOnly"},
 	{lifecycle.Grant{}, onlyNarrows, "Role Keys"},

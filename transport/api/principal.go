@@ -24,9 +24,13 @@ func init() {
 	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...).scoped().forConsole().
 		omits("principals", access.PrincipalRead))
 	declare(changing("principal.add", wire.PathPrincipals, "Add a principal, or change one", (*call).addPrincipal,
-		effects(func(p *planned, c *command.AddPrincipal) {
-			principalEffects(p.say, p.v.Principal(c.Principal.Name), c.Principal)
-		})))
+		about[*command.AddPrincipal]{
+			effects: func(p *planned, c *command.AddPrincipal) {
+				principalEffects(p.say, p.v.Principal(c.Principal.Name), c.Principal)
+				sourceEffects(p, state.ReportedSources(c.Principal.Name, c.Compromised))
+			},
+			progress: describeApprovedReport,
+		}))
 	declare(reading[wire.Principal]("principal.show", wire.PathPrincipal, "A principal", (*call).showPrincipal).scoped().forConsole())
 	declare(changing("principal.revoke", wire.PathRevokePrincipal, "End a principal and its tokens", (*call).revokePrincipal,
 		about[*command.RevokePrincipal]{
@@ -186,6 +190,10 @@ func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, 
 	switch {
 	case in.Add && in.Take, in.Replace && (in.Add || in.Take):
 		return nil, wire.Errorf(wire.Invalid, "only one of add, take and replace can be meant")
+	case in.Compromised && !in.Take:
+		return nil, wire.Errorf(wire.Invalid, "compromised requires take")
+	case in.Compromised:
+		return c.ungrantCompromised(req, rec)
 	case in.Add:
 		r, err = c.Service.GrantPrincipal(c.r.Context(), req, rec)
 	case in.Take:

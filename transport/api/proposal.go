@@ -76,6 +76,7 @@ func (c *call) proposed(op *wire.Operation, v *state.View, p *lifecycle.Proposal
 		_, op.Versions = command.Target(body)
 	}
 	op.Position = transport.Position(v.Position())
+	op.Warnings = append(op.Warnings, pendingReportWarnings(v, p)...)
 	if pending(op, v, p) {
 		if op.Blocked = c.proposalBlocker(v, p); op.Blocked != nil {
 			op.Next = []string{"chancery proposal show " + p.ID, "chancery proposal withdraw " + p.ID}
@@ -119,7 +120,11 @@ func (c *call) listProposals() (any, error) {
 	}
 	visible := c.visibleProposals()
 	items := slices.DeleteFunc(slices.Clone(c.snap.Proposals()), func(p *lifecycle.Proposal) bool { return want != "" && p.Status != want || !visible(p) })
-	return pageOf(c, items, func(p *lifecycle.Proposal) string { return p.ID }, c.proposalView)
+	l, err := pageOf(c, items, func(p *lifecycle.Proposal) string { return p.ID }, c.proposalView)
+	for _, p := range l.Items {
+		l.Warnings = append(l.Warnings, p.Warnings...)
+	}
+	return l, err
 }
 
 var proposalStates = []lifecycle.ProposalStatus{lifecycle.ProposalOpen, lifecycle.ProposalApproved, lifecycle.ProposalExecuted,
@@ -148,7 +153,8 @@ func (c *call) proposalView(p *lifecycle.Proposal) wire.Proposal {
 	w := wire.Proposal{ID: p.ID, Status: p.Status, Verb: p.Verb, Subject: p.Subject, Key: string(p.Key), Reason: p.Reason, RequestedBy: p.RequestedBy,
 		RequestID: p.RequestID, OpenedAt: wire.Time(p.OpenedAt), ExpiresAt: wire.Time(p.ExpiresAt), Needs: p.Needs, Have: len(p.Approvals),
 		Approvers: authority.Approvers(p), Approvals: []wire.Consent{}, Intent: c.visibleIntent(p), IntentDigest: p.IntentDigest,
-		EndedAt: wire.Time(p.EndedAt), EndedBy: wire.Text(p.EndedBy), Comment: p.Comment, Blocked: c.proposalBlocker(c.snap.View, p)}
+		EndedAt: wire.Time(p.EndedAt), EndedBy: wire.Text(p.EndedBy), Comment: p.Comment, Blocked: c.proposalBlocker(c.snap.View, p),
+		Compromised: state.CompromisedIn(p), Warnings: pendingReportWarnings(c.snap.View, p)}
 	for _, a := range p.Approvals {
 		w.Approvals = append(w.Approvals, wire.Consent{By: a.Principal, Key: a.KeyFingerprint, At: wire.Time(a.At), Index: a.Index, Signature: string(a.Signature)})
 	}
@@ -225,6 +231,7 @@ func (c *call) proposalAnswer(a requested, r authority.Result, err error) (any, 
 		}
 		if !op.Plan {
 			op.Blocked = c.proposalBlocker(c.snap.View, p)
+			op.Warnings = append(op.Warnings, pendingReportWarnings(c.snap.View, p)...)
 		}
 	}
 	return op, nil

@@ -24,19 +24,21 @@ const (
 
 func init() {
 	declare(changing("source.revoke", wire.PathRevokeSources, "Revoke what was derived from compromised credentials or nodes", (*call).revokeSources,
-		effects(func(p *planned, c *command.RevokeSources) {
-			for _, s := range c.Sources {
-				if s.Kind() == lifecycle.FromIDP && p.v.IDP(s.Name()) != nil {
-					idpRemovalEffects(p.say, p.v, s.Name())
-				}
-				if s.Kind() == lifecycle.FromIDP && p.v.Cluster().Format >= command.Format8 {
-					p.say("the keys of %s would stay invalid, even if you add the provider again", s.Name())
-				}
-				if s.Kind() != lifecycle.FromUnrecorded {
-					p.say("%s would be revoked as compromised, with everything that was derived from it", s)
-				}
-			}
-		})))
+		effects(func(p *planned, c *command.RevokeSources) { sourceEffects(p, c.Sources) })))
+}
+
+func sourceEffects(p *planned, sources []lifecycle.Source) {
+	for _, s := range sources {
+		if s.Kind() == lifecycle.FromIDP && p.v.IDP(s.Name()) != nil {
+			idpRemovalEffects(p.say, p.v, s.Name())
+		}
+		if s.Kind() == lifecycle.FromIDP && p.v.Cluster().Format >= command.Format8 {
+			p.say("the keys of %s would stay invalid, even if you add the provider again", s.Name())
+		}
+		if s.Kind() != lifecycle.FromUnrecorded {
+			p.say("%s would be revoked as compromised, with everything that was derived from it", s)
+		}
+	}
 }
 
 func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any, error) {
@@ -86,6 +88,9 @@ type lostSources struct {
 	ssoOnly     bool   // their principal is limited to single sign-on
 	escalate    string // the command that revokes them as compromised
 	remainder   state.Remainder
+
+	// revokedAt is the time of the change if before already contains it, and otherwise 0.
+	revokedAt lifecycle.Instant
 }
 
 func (l lostSources) String() string {
@@ -113,7 +118,7 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 	for _, t := range from.Tokens {
 		current := v.Token(t.ID)
 		switch {
-		case t.RevokedAt != 0 || t.Ended(now):
+		case t.RevokedAt != lost.revokedAt || t.Ended(cmp.Or(lost.revokedAt, now)):
 		case slices.ContainsFunc(lost.remainder.Tokens, func(left *lifecycle.Token) bool { return left.ID == t.ID }):
 		case !lost.compromised && (current == nil || current.RevokedAt != 0 || endsWithSource(t, lost.sources)):
 		case t.Account != nil:

@@ -42,6 +42,10 @@ type AddPrincipal struct {
 	// SSOOnly limits the principal to single sign-on, which revokes its tokens, ACME accounts and client
 	// certificates. With take, it lifts the limit.
 	SSOOnly bool `json:"sso_only,omitempty"`
+
+	// Compromised reports the removed credentials as RevokeSources does, in the same change. It requires
+	// take, an admin of all keys and state format 9.
+	Compromised bool `json:"compromised,omitempty"`
 }
 
 // Token is a bearer token without its secret.

@@ -41,6 +41,11 @@ type Proposal struct {
 	// Blocked is why the cluster currently refuses to apply the change. The proposal has not ended, and
 	// can still be applied if the cause goes away.
 	Blocked *Error `json:"blocked,omitempty"`
+
+	// Compromised lists the credentials of the subject that the change removes and reports as compromised.
+	Compromised []lifecycle.Source `json:"compromised,omitempty"`
+	// Warnings says what each of them can still do, and how to stop that.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Consent is one person's signature over the statement of a proposal.

@@ -64,7 +64,11 @@ func (b *builder) addPrincipal() command.Body {
 		return &command.AddPrincipal{Principal: r, Replace: in.Replace}
 	}
 	old.Name = in.Name
-	return &command.AddPrincipal{Principal: *old, Replace: true}
+	c := &command.AddPrincipal{Principal: *old, Replace: true}
+	if in.Compromised {
+		c.Compromised = compose.Credentials(&r)
+	}
+	return c
 }
 
 // revokePrincipal is signed only when it bypasses approvals.

@@ -2,15 +2,17 @@ package authcmd
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
 // removal is the request that revokes or removes a credential as a matter of routine.
@@ -47,15 +49,65 @@ func revokeCredential(s *cmdutil.Session, routine removal, source lifecycle.Sour
 	return derivedRemain(credentialEnded, err)
 }
 
-// removeThenRevoke runs a command that revokes a principal or removes its credentials. That can need
-// approval, so --compromised sends a second request. done is the error code of a removal that an
+// ungrantCompromised removes and reports credentials in one request, so that one approval applies both.
+func ungrantCompromised(s *cmdutil.Session, routine wire.AddPrincipal) error {
+	record, err := translate.Principal(&routine)
+	if err != nil {
+		return err
+	}
+	credentials := compose.Credentials(&record)
+	if len(credentials) == 0 {
+		return cmdutil.Usagef("--compromised requires --ssh-key, --cert-of or --jwt")
+	}
+	request := routine
+	request.Compromised = true
+	op, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).AddPrincipal, request), append(operation.WaitOptions(s, wire.Fenced), client.Patience(cmdutil.LeaderTimeout))...)
+	if needsTwoRequests(err) {
+		return removeThenRevoke(s, cmdutil.WithArg((*client.Client).AddPrincipal, routine), wire.Invalid, append(credentials, lifecycle.FromUnrecorded.Of(routine.Name)))
+	}
+	var shown []string
+	if err == nil && op.Status == wire.PendingApproval && s.String("wait") == wire.Approved {
+		shown = op.Warnings
+		s.Warn(shown)
+		op.Warnings = nil // they are false after the approval
+	}
+	s.Sentence += asCompromised
+	return operation.FinishWith(s, func(op *wire.Operation) error {
+		if !op.Plan && !op.Has(wire.Committed) && !s.IsText() { // scripts get a result only once it is reported
+			s.Warn(slices.DeleteFunc(slices.Clone(op.Warnings), func(w string) bool { return slices.Contains(shown, w) }))
+			return nil
+		}
+		describeAsReport(op, credentials)
+		return operation.Print(s, op)
+	}, op, err, s.String("wait"), wire.Fenced)
+}
+
+// needsTwoRequests reports whether a removal or a report may succeed although the request for both was
+// refused: the server is older, the credential was already removed, the caller is a team lead, or the
+// report would lock out the admins.
+func needsTwoRequests(err error) bool {
+	code := wire.CodeOf(err)
+	return needsUpgrade(err) || code == wire.Invalid || code == wire.Denied || code == wire.IllegalTransition
+}
+
+// describeAsReport gives op the verb and subject of a separate report, so that scripts get the same
+// output from one request as from two.
+func describeAsReport(op *wire.Operation, credentials []lifecycle.Source) {
+	op.Verb, op.Subject = "source revoke", string(credentials[0])
+	if len(credentials) > 1 {
+		op.Subject += " and others"
+	}
+}
+
+// removeThenRevoke runs a command that revokes a principal or removes its credentials. With
+// --compromised, it sends the report as a second request. done is the error code of a removal that an
 // earlier command has made; the cluster rejects the second request if a source still works.
 func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sources []lifecycle.Source) error {
 	if !s.Bool("compromised") {
 		return operation.RunFenced(s, routine)
 	}
 	if s.IsSet("request-id") {
-		return cmdutil.Usagef("--compromised does not support --request-id: you can safely run the command again")
+		return cmdutil.Usagef("--compromised takes two requests here, so it does not support --request-id: omit that flag, because you can safely run the command again")
 	}
 	removed, err := cmdutil.Call(s, routine, s.ChangeOptions(client.Patience(cmdutil.LeaderTimeout))...)
 	removalErr := err
@@ -74,8 +126,7 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 		committed = true // report the compromise before any wait, which can time out or be interrupted
 	default:
 		if err := awaitRemoval(); err != nil {
-			s.Notef("when the removal is complete, run this command again to revoke what was derived from the credential")
-			return err
+			return withUnreportedWarning(s, err)
 		}
 	}
 	c, err := s.Client()
@@ -117,6 +168,19 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 	return operation.Finish(s, op, nil, wire.Fenced)
 }
 
+// withUnreportedWarning warns that a routine removal is waiting for approval, or was not approved.
+func withUnreportedWarning(s *cmdutil.Session, err error) error {
+	warnings := []string{
+		fmt.Sprintf("the credential still works; to end all access of %[1]s at once and permanently, run chancery principal revoke %[1]s --compromised", s.Arg(0)),
+		"the proposal does not report the compromise: when the removal is complete, run this command again to revoke what was derived from the credential",
+	}
+	s.Warn(warnings)
+	if op := cmdutil.DescribeError(err).Operation; op != nil {
+		op.Warnings = cmdutil.MergeWarnings(op.Warnings, warnings)
+	}
+	return err
+}
+
 // finishPartial waits for the fence of a partial revocation, prints it, and returns what remains as an error.
 func finishPartial(s *cmdutil.Session, partial *wire.Error) error {
 	op := partial.Operation
@@ -148,21 +212,4 @@ func derivedRemain(status string, err error) error {
 	}
 	return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: hint,
 		Message: status + ", but what was derived from it is still valid: " + err.Error()}}
-}
-
-// credentialSources returns the credentials in a request to remove them from a principal.
-func credentialSources(p *wire.AddPrincipal) ([]lifecycle.Source, error) {
-	row := lifecycle.Principal{SSHKeys: p.SSHKeys, Certs: p.Certs}
-	for _, text := range p.JWTs {
-		rule, err := lifecycle.ParseRule(text)
-		if err != nil {
-			return nil, err
-		}
-		row.Identities = append(row.Identities, rule)
-	}
-	sources := state.CredentialsOf(&row)
-	if len(sources) == 0 {
-		return nil, cmdutil.Usagef("--compromised requires --ssh-key, --cert-of or --jwt")
-	}
-	return append(sources, lifecycle.FromUnrecorded.Of(p.Name)), nil
 }

@@ -293,11 +293,7 @@ func editPrincipal(p wire.AddPrincipal) func(*cmdutil.Session) error {
 		if !names.Empty() {
 			return cmdutil.Usagef("--compromised applies only to credentials: remove --dns, --ip and --uri in a separate command")
 		}
-		sources, err := credentialSources(&p)
-		if err != nil {
-			return err
-		}
-		return removeThenRevoke(s, cmdutil.WithArg((*client.Client).AddPrincipal, p), wire.Invalid, sources)
+		return ungrantCompromised(s, p)
 	}
 }
 

@@ -128,6 +128,12 @@ func proposalView(p *wire.Proposal) output.View {
 	v.AddField("asked by", fmt.Sprintf("%s at %s", p.RequestedBy, output.Time(p.OpenedAt)))
 	v.AddField("reason", p.Reason)
 	v.AddField("request", p.RequestID)
+	for _, s := range p.Compromised {
+		v.AddField("compromised", string(s))
+	}
+	for _, w := range p.Warnings {
+		v.AddField("warning", w)
+	}
 	for _, e := range p.Effects {
 		v.AddField("would", e)
 	}
