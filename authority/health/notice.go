@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/internal/calimits"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/shell"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
 const teamsGuide = "docs/guides/teams.md#give-a-team-its-own-ca"
@@ -121,13 +121,14 @@ func (p *problems) issuingScopes(is *lifecycle.Issuer) (chains [][]pki.CAScope) 
 		if !p.View.CATrusted(ca, p.Now) || p.View.Version(ca.Issuer, ca.Version).State == lifecycle.Deactivated {
 			continue
 		}
+		found, err := calimits.Graph{View: p.View, Now: p.Now}.Chains(ca)
+		if err != nil {
+			chains = append(chains, []pki.CAScope{{}}) // an unreadable chain limits nothing
+			continue
+		}
 		var chain []pki.CAScope
-		for _, der := range state.ChainCertificates(p.View.CAChain(ca)) {
-			var scope pki.CAScope // an unreadable certificate limits nothing
-			if cert, err := pki.ParseCA(der); err == nil {
-				scope = pki.ScopeOf(cert)
-			}
-			chain = append(chain, scope)
+		for _, cert := range found[0].Certificates() {
+			chain = append(chain, pki.ScopeOf(cert))
 		}
 		chains = append(chains, chain)
 	}

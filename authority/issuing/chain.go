@@ -2,22 +2,22 @@ package issuing
 
 import (
 	"bytes"
-	"crypto/x509"
-	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/internal/calimits"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// preparedCA is a parsed CA certificate, valid for one chain and one list of links.
+// preparedCA is a parsed CA certificate, valid for one list of rows and one list of links.
 type preparedCA struct {
-	chain []*lifecycle.CACert
-	links pki.Links
-	ca    *pki.CA
+	rows   []*lifecycle.CACert // its chain, followed by the root that cross-signs it, if any
+	links  pki.Links
+	chains []calimits.Chain
+	ca     *pki.CA // drafts by the direct chain
 }
 
 // prepareCA prepares the CA certificate of an instance for drafting.
@@ -27,47 +27,52 @@ func (s *Service) prepareCA(v *state.View, row *lifecycle.CACert) (*pki.CA, erro
 		return nil, authority.Refuse(state.CertificateRefused, "chancery status reports which CA needs a new certificate",
 			"%s cannot issue: a certificate in its chain has expired", row.Issuer)
 	}
+	prepared, err := s.prepare(v, row)
+	if err != nil {
+		return nil, err
+	}
+	return prepared.ca, nil
+}
+
+// prepare parses the chains of a CA certificate, unless they are cached.
+func (s *Service) prepare(v *state.View, row *lifecycle.CACert) (*preparedCA, error) {
 	links, rows := s.links(row), Chain(v, row)
+	if cross := rows[len(rows)-1].Cross; cross != nil {
+		rows = append(rows, v.CACertByKID(cross.IssuerKID))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.cas[row.KID]; p != nil && slices.EqualFunc(p.chain, rows, sameCertificates) && p.links.Equal(links) {
-		return p.ca, nil
+	if p := s.cas[row.KID]; p != nil && slices.EqualFunc(p.rows, rows, sameCertificates) && p.links.Equal(links) {
+		return p, nil
 	}
 	k, err := authority.FindKey(v, string(row.Issuer))
 	if err != nil {
 		return nil, err
 	}
-	cert, err := pki.ParseCA(row.DER)
+	chains, err := calimits.Graph{View: v, Now: v.Clock()}.Chains(row)
 	if err != nil {
-		return nil, fmt.Errorf("read the CA certificate of %s: %w", row.KID, err)
+		return nil, err
 	}
-	var chain []*x509.Certificate
-	below, root := directPath(rows)
-	for _, der := range append(below, root)[1:] {
-		if der == nil {
-			continue // an external issuer's root is elsewhere
-		}
-		c, err := x509.ParseCertificate(der)
-		if err != nil {
-			return nil, fmt.Errorf("read a CA certificate above %s: %w", row.KID, err)
-		}
-		chain = append(chain, c)
-	}
-	ca, err := pki.NewCA(cert, k.Alg, links, chain...)
+	direct := chains[0].Certificates()
+	ca, err := pki.NewCA(direct[0], k.Alg, links, direct[1:]...)
 	if err != nil {
 		return nil, err
 	}
 	for kid, p := range s.cas { // rows that were replaced or dropped are not asked for again
-		if now := v.CACertByKID(kid); now == nil || !sameCertificates(now, p.chain[0]) {
+		if now := v.CACertByKID(kid); now == nil || !bytes.Equal(now.DER, p.rows[0].DER) {
 			delete(s.cas, kid)
 		}
 	}
-	s.cas[row.KID] = &preparedCA{rows, links, ca}
-	return ca, nil
+	s.cas[row.KID] = &preparedCA{rows, links, chains, ca}
+	return s.cas[row.KID], nil
 }
 
 func sameCertificates(a, b *lifecycle.CACert) bool {
-	return a == b || bytes.Equal(a.DER, b.DER) && slices.EqualFunc(a.Above, b.Above, bytes.Equal)
+	if a == b {
+		return true
+	}
+	sameCross := a.Cross == b.Cross || (a.Cross != nil && b.Cross != nil && a.Cross.Serial == b.Cross.Serial)
+	return sameCross && bytes.Equal(a.DER, b.DER) && slices.EqualFunc(a.Above, b.Above, bytes.Equal)
 }
 
 // links returns the addresses that certificates of an instance name. Every node serves

@@ -283,7 +283,7 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: authority.Requester(m.View, m.Key.ID, j.Caller), Profile: j.lifetime.apply(profile),
 		Serial: serial, Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA, Reserved: reserved})
 	if err != nil {
-		return nil, refuseDraft(j.Issuer, err)
+		return nil, refuseByLimits(m.View, j.ca, err)
 	}
 	if err := m.View.Cluster().Settings.CheckNotReserved(append([]string{j.draft.Subject}, j.draft.Names.DNS...)...); err != nil {
 		return nil, authority.Refuse(state.CertificateRefused, "request other names; chancery cluster show lists the reserved ones", "%v: nothing was signed", err)
@@ -418,6 +418,7 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 		return audit.CertificateDetail(j.item.Serial.String(), time.UnixMilli(int64(j.item.NotAfter)), j.Caller.Shown)
 	}
 	st.Record = func(ctx context.Context, sig []byte) (uint64, error) {
+		s.noteCrossSigner(j)
 		if j.unstored != nil {
 			return 0, s.assembleUnstored(j, sig)
 		}

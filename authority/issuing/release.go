@@ -25,7 +25,8 @@ func (s *Service) replay(ctx context.Context, order *Order, digest [32]byte, ver
 		return nil, err
 	}
 	// The caller or the certificate may have been revoked during the sync.
-	return s.findEarlier(order, digest)
+	found, err = s.findEarlier(order, digest)
+	return s.withCrossWarning(found), err
 }
 
 // Download returns a stored certificate to its requester, whom the caller has authorized. An ACME

@@ -57,7 +57,7 @@ type CA struct {
 	policyWarnings []string // for certificates without a policy of Cert
 
 	limits      ChainLimits                      // of Cert and all known certificates above it
-	limited     bool                             // one of them restricts names or purposes
+	limited     bool                             // see ChainLimits.Restricts
 	chain       []*x509.Certificate              // Cert, and those above it up to the last one with name constraints
 	constrained bool                             // a certificate in the chain has name constraints
 	proven      atomic.Pointer[x509.Certificate] // a leaf that was verified, which proves the chain for all others: see verifyLeaf
@@ -80,7 +80,7 @@ func NewCA(cert *x509.Certificate, alg lifecycle.Algorithm, links Links, chain .
 	if ca.limits, err = chainLimits(append([]*x509.Certificate{cert}, chain...)); err != nil {
 		return nil, err
 	}
-	ca.limited = slices.ContainsFunc(ca.limits, func(l Limits) bool { return l.limitsNames() || l.limitsPurposes() })
+	ca.limited = ca.limits.Restricts()
 	ca.chain = append([]*x509.Certificate{cert}, above...)
 	return ca, ca.buildTrialChain(ca.chain)
 }
@@ -223,6 +223,9 @@ func (o *CAOrder) formerCert() (*x509.Certificate, error) {
 func (ca *CA) DraftCA(o CAOrder) (*Draft, error) {
 	t, key, err := caTemplate(o)
 	if err != nil {
+		return nil, err
+	}
+	if err := ca.repeatConstraints(t); err != nil {
 		return nil, err
 	}
 	return ca.draftSubordinate(t, key, o.Serial, o.Now)

@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,6 +47,11 @@ func (chain ChainLimits) PathLen() int {
 	return n
 }
 
+// Restricts reports whether Check can reject an end-entity certificate.
+func (chain ChainLimits) Restricts() bool {
+	return chain.PathLen() < 0 || slices.ContainsFunc(chain, func(l Limits) bool { return l.limitsNames() || l.limitsPurposes() })
+}
+
 // Purposes returns the purposes that every certificate of the chain allows. If none of them limits
 // purposes, limited is false.
 func (chain ChainLimits) Purposes() (purposes []string, limited bool) {
@@ -66,7 +72,8 @@ func (chain ChainLimits) Purposes() (purposes []string, limited bool) {
 type Violation struct {
 	CA     int // the position in the chain of the CA that has the limit
 	Kind   LimitKind
-	Reason string // specifies the CA and the limit
+	Reason string // specifies the CA, the limit, and what exceeds it
+	Limit  string // is like Reason, but reveals nothing of the certificate
 
 	Partial   bool // verifiers still accept the certificate for some of its purposes
 	Uncertain bool // the CA limits purposes, and those of the certificate are unknown
@@ -102,7 +109,7 @@ func (chain ChainLimits) CheckAt(i int, c *Claims) *Violation {
 		below++ // a CA certificate is useless unless it may be followed by another certificate
 	}
 	if l.PathLen >= 0 && below > l.PathLen {
-		return &Violation{CA: i, Kind: LimitPathLen, Reason: fmt.Sprintf("CA %q has path length %d, but the chain needs %d", l.Subject, l.PathLen, below)}
+		return &Violation{CA: i, Kind: LimitPathLen, Reason: l.describePathLen(below), Limit: l.describePathLen(below)}
 	}
 	for _, check := range []func(*Claims) error{l.checkHosts, l.checkNames} {
 		err := check(c)
@@ -110,22 +117,26 @@ func (chain ChainLimits) CheckAt(i int, c *Claims) *Violation {
 			err = chain.checkBetween(i, check)
 		}
 		if err != nil {
-			return &Violation{CA: i, Kind: LimitNames, Reason: err.Error()}
+			return &Violation{CA: i, Kind: LimitNames, Reason: err.Error(), Limit: l.describeNames()}
 		}
 	}
 	if !l.limitsPurposes() {
 		return nil
 	}
 	allows := fmt.Sprintf("the extended key usage of CA %q allows only %s", l.Subject, strings.Join(purposeNames(l.purposes), ", "))
+	violation := &Violation{CA: i, Kind: LimitPurposes, Reason: allows, Limit: allows}
 	switch {
 	case c.purposesUnknown:
-		return &Violation{CA: i, Kind: LimitPurposes, Uncertain: true, Reason: allows + ", and the certificate's is unknown, because its profile has changed"}
+		violation.Uncertain = true
+		violation.Reason += ", and that of the certificate is unknown"
+		return violation
 	case l.excessPurposes(c) == "":
 		return nil
 	case len(c.purposes) > 0:
-		allows += ", not " + strings.Join(purposeNames(without(c.purposes, l.purposes)), ", ")
+		violation.Reason += ", not " + strings.Join(purposeNames(without(c.purposes, l.purposes)), ", ")
 	}
-	return &Violation{CA: i, Kind: LimitPurposes, Partial: c.hasPurposeOf(l.purposes), Reason: allows}
+	violation.Partial = c.hasPurposeOf(l.purposes)
+	return violation
 }
 
 // hasPurposeOf reports whether the certificate is good for one of the purposes, which are OIDs.
@@ -155,10 +166,33 @@ func (chain ChainLimits) checkBetween(i int, check func(*Claims) error) error {
 // CheckCA returns why the first CA cannot certify a CA with these settings, or nil.
 func (chain ChainLimits) CheckCA(t *lifecycle.IssuerTerms) *Violation {
 	if have := chain[0].PathLen; have >= 0 && t.PathLen >= have {
-		return &Violation{Kind: LimitPathLen, Reason: fmt.Sprintf("CA %q has path length %d, but a CA with path length %d needs %d", chain[0].Subject, have, t.PathLen, t.PathLen+1)}
+		reason := fmt.Sprintf("CA %q has path length %d, but a CA with path length %d needs %d", chain[0].Subject, have, t.PathLen, t.PathLen+1)
+		return &Violation{Kind: LimitPathLen, Reason: reason, Limit: reason}
 	}
 	subject := subjectOf(t, t.CommonName)
 	return chain.Check(&Claims{isCA: true, purposes: purposeOIDs(t.ExtendedUsage), rdns: subject.ToRDNSequence()})
+}
+
+// A LimitError is the refusal of a draft that exceeds a limit of its CA's chain.
+type LimitError struct {
+	error
+	Claims *Claims
+}
+
+func (e *LimitError) Unwrap() error { return e.error }
+
+// explainRefusal returns a LimitError if the chain forbids a trial certificate, and otherwise err. It
+// adds the CA to an error of crypto/x509, which specifies none.
+func (ca *CA) explainRefusal(trial *x509.Certificate, err error) error {
+	claims := ClaimsOf(trial)
+	violation := ca.limits.Check(claims)
+	if violation == nil {
+		return err
+	}
+	if _, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
+		err = fmt.Errorf("%w (%s)", err, violation.Limit)
+	}
+	return &LimitError{err, claims}
 }
 
 // A Widening is something that one chain allows, and another one forbids.

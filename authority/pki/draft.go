@@ -87,11 +87,11 @@ func (ca *CA) Draft(o Order) (*Draft, error) {
 	// revocation must keep working below a restricted CA.
 	if o.Profile.Name != lifecycle.ProfileOCSP {
 		if err := ca.checkLimits(trial); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrOrder, err)
+			return nil, fmt.Errorf("%w: %w", ErrOrder, ca.explainRefusal(trial, err))
 		}
 	}
 	if err := ca.lint(trial, o.Profile, &names); err != nil {
-		return nil, fmt.Errorf("%w: no verifier would accept it: %w", ErrOrder, err)
+		return nil, fmt.Errorf("%w: no verifier would accept it: %w", ErrOrder, ca.explainRefusal(trial, err))
 	}
 	d := draftOf(trial, o.Serial)
 	d.Names, d.SPKIHash, d.IsCA = names, sha256.Sum256(o.Request.SPKI), trial.IsCA

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -138,8 +139,11 @@ func (ca *CA) checkLimits(c *x509.Certificate) error {
 		return nil
 	}
 	claims := ClaimsOf(c)
-	for i := range ca.limits {
+	for i := range slices.Backward(ca.limits) { // the CAs below repeat the constraints of those above
 		l := &ca.limits[i]
+		if l.PathLen >= 0 && i > l.PathLen { // it was re-signed with a smaller one
+			return errors.New(l.describePathLen(i))
+		}
 		if excess := l.excessPurposes(claims); excess != "" {
 			return fmt.Errorf("the extended key usage of CA %q allows only %s, but the profile is for %s: choose another profile or issuer",
 				l.Subject, describePurposes(l.purposes), excess)
@@ -209,6 +213,10 @@ func (l *Limits) checkDNS(form, name string) error {
 }
 
 func (l *Limits) forbids(form, name string, permitted, excluded []string) error {
+	return fmt.Errorf("%s %q is not permitted by the name constraints of CA %q, which %s", form, name, l.Subject, describeConstraints(permitted, excluded))
+}
+
+func describeConstraints(permitted, excluded []string) string {
 	var rules []string
 	if len(permitted) > 0 {
 		rules = append(rules, "permit only "+strings.Join(permitted, ", "))
@@ -216,7 +224,25 @@ func (l *Limits) forbids(form, name string, permitted, excluded []string) error 
 	if len(excluded) > 0 {
 		rules = append(rules, "exclude "+strings.Join(excluded, ", "))
 	}
-	return fmt.Errorf("%s %q is not permitted by the name constraints of CA %q, which %s", form, name, l.Subject, strings.Join(rules, " and "))
+	return strings.Join(rules, " and ")
+}
+
+// describeNames is the Limit of a Violation of the name constraints.
+func (l *Limits) describeNames() string {
+	var permitted, excluded []string
+	for _, kind := range constraintKinds(l.Names) {
+		permitted = append(permitted, kind.permitted...)
+		excluded = append(excluded, kind.excluded...)
+	}
+	text := fmt.Sprintf("it is outside the name constraints of CA %q", l.Subject)
+	if l.limitsOtherNames() {
+		return text
+	}
+	return text + ", which " + describeConstraints(permitted, excluded)
+}
+
+func (l *Limits) describePathLen(needed int) string {
+	return fmt.Sprintf("CA %q has path length %d, but the chain needs %d", l.Subject, l.PathLen, needed)
 }
 
 // checkNames checks the names of a certificate that checkHosts does not.

@@ -160,7 +160,10 @@ func (ca *CA) makeCA(t *x509.Certificate, o Order) error {
 	if err != nil {
 		return err
 	}
-	return constrain(t, &names)
+	if err := constrain(t, &names); err != nil {
+		return err
+	}
+	return ca.repeatConstraints(t)
 }
 
 // lintSubordinate is lint for the certificate of a subordinate CA.

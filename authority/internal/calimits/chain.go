@@ -55,13 +55,25 @@ func (c Chain) Check(claims *pki.Claims) *pki.Violation { return c.Limits().Chec
 // WiderThan lists what the chain allows and before forbids. It ignores their expiry.
 func (c Chain) WiderThan(before Chain) []pki.Widening { return c.Limits().WiderThan(before.Limits()) }
 
-// RecordClaims returns the claims of a recorded X.509 certificate. It reads the certificate itself, and
-// falls back on the record and its profile if that is not stored or cannot be read.
-func RecordClaims(v *state.View, c *lifecycle.Certificate) *pki.Claims {
-	if der, err := v.CertificateDER(c.Serial); err == nil {
-		if cert, err := x509.ParseCertificate(der); err == nil {
-			return pki.ClaimsOf(cert)
-		}
+// Certificates returns the certificates of a chain without changes that have not happened.
+func (c Chain) Certificates() (certs []*x509.Certificate) {
+	for _, ca := range c.CAs {
+		certs = append(certs, ca.Cert)
+	}
+	return certs
+}
+
+// RecordClaims returns the claims of a recorded X.509 certificate.
+func RecordClaims(v *state.View, c *lifecycle.Certificate) *pki.Claims { return ClaimsOf(v, c, nil) }
+
+// ClaimsOf returns the claims of der, or if that is nil, of the stored certificate that c describes. It
+// falls back on c and its profile if the certificate is not stored or cannot be read.
+func ClaimsOf(v *state.View, c *lifecycle.Certificate, der []byte) *pki.Claims {
+	if der == nil {
+		der, _ = v.CertificateDER(c.Serial) // nil after an error
+	}
+	if cert, err := x509.ParseCertificate(der); err == nil {
+		return pki.ClaimsOf(cert)
 	}
 	if p := v.Profile(c.Profile); p != nil && bytes.Equal(p.Hash, c.ProfileHash) {
 		return pki.ClaimsOfRecord(c, &pki.Profile{Terms: p.ProfileTerms})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/internal/calimits"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -64,11 +65,12 @@ func whyRefused(v *state.View, s *lifecycle.TestSeries, now lifecycle.Instant) (
 	if row == nil || stockOf(v, s, now).hasControl {
 		return "", nil
 	}
-	cert, err := pki.ParseCA(row.DER)
+	chains, err := calimits.Graph{View: v, Now: now}.Chains(row)
 	if err != nil {
-		return "", fmt.Errorf("read the CA certificate of %s: %w", s.KID, err)
+		return "", err
 	}
-	ca, err := pki.NewCA(cert, v.Key(s.Key).Alg, pki.Links{})
+	direct := chains[0].Certificates()
+	ca, err := pki.NewCA(direct[0], v.Key(s.Key).Alg, pki.Links{}, direct[1:]...)
 	if err != nil {
 		return "", err
 	}
