@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/internal/calimits"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -20,6 +21,7 @@ const (
 	CAWithdrawn Cause = "ca_withdrawn" // a root or an SSH CA key has left the trust set
 	CRLOverdue  Cause = "crl_overdue"  // the deadline disappears when a holder signs the CRL again
 	CAExpired   Cause = "ca_expired"   // a CA certificate of the chain expires first
+	CALimits    Cause = "ca_limits"    // a CA of the chain does not allow its names, purposes or depth; see CheckLimits
 )
 
 // Deadline is when verifiers with the current trust set and revocation lists start rejecting the certificates below a CA.
@@ -33,6 +35,7 @@ type Deadline struct {
 
 	missing bool   // the node has no CRL of CA to serve
 	parent  string // the subject of the external CA above CA whose CRL has expired
+	limit   string // what the certificate exceeds
 }
 
 // earlier returns the earlier deadline, or a if they are equal. Either may be nil.
@@ -59,6 +62,8 @@ func (d *Deadline) describeCause() string {
 		return fmt.Sprintf("CA %q was withdrawn from the trust set", d.CA.Subject)
 	case d.Cause == CAExpired:
 		return fmt.Sprintf("the chain of CA %q is valid only until %s", d.CA.Subject, d.At)
+	case d.Cause == CALimits:
+		return d.limit
 	case d.parent != "":
 		return fmt.Sprintf("the imported CRL of CA %q has expired", d.parent)
 	case d.missing:
@@ -80,6 +85,7 @@ type Validity struct {
 	byLink  map[linkID]*Deadline
 	current map[string][]state.CALink
 	history map[string][]state.CALink
+	limits  map[string][]calimits.Chain // see chainsOf
 	err     error
 	derived *successions // nil until it is needed
 
@@ -99,7 +105,7 @@ func NewValidity(v *state.View, now lifecycle.Instant) *Validity {
 func (c Cluster) Validity() *Validity {
 	c.Outages = nil
 	return &Validity{cluster: c, byKID: map[string]*Deadline{}, byLink: map[linkID]*Deadline{},
-		current: map[string][]state.CALink{}, history: map[string][]state.CALink{}}
+		current: map[string][]state.CALink{}, history: map[string][]state.CALink{}, limits: map[string][]calimits.Chain{}}
 }
 
 // NewPermanentValidity is NewValidity for a decision that cannot be taken back, such as an event. It

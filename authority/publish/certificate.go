@@ -23,11 +23,13 @@ type Certificate struct {
 	NotAfter   lifecycle.Instant
 	Revocation *lifecycle.CertRevocation // nil = never put on the CRL, or taken off
 	Deadline   *health.Deadline          // nil = it verifies until NotAfter
+	Warning    string                    // why some verifiers reject it; see health.LimitCheck
 
 	Fingerprint  []byte // SHA-256 of the stored certificate; CertificateStatus leaves it empty
 	IssuerIsRoot bool   // set only if the caller specified the issuer by its key
 
-	issued *lifecycle.Certificate // selects the delivered chain; nil if the CA is unknown
+	issued   *lifecycle.Certificate // selects the delivered chain; nil if the CA is unknown
+	imported []byte                 // the DER of an imported certificate
 }
 
 // DeadlineFor returns the certificate's deadline according to validity, which may know more than the
@@ -92,7 +94,16 @@ func CertificateStatus(view *state.View, serial lifecycle.Serial, now lifecycle.
 	default:
 		out.Answer = Good
 	}
+	out.applyLimits(validity, nil)
 	return out, nil
+}
+
+// applyLimits adds what the limits of its CAs mean for a certificate that is good. der may be nil.
+func (c *Certificate) applyLimits(validity *health.Validity, der []byte) {
+	if c.Answer == Good {
+		check := validity.CheckLimits(c.issued, der)
+		c.Deadline, c.Warning = check.Or(c.Deadline), check.Warning
+	}
 }
 
 // CATrusted reports whether a CA certificate is valid and its instance is trusted.

@@ -82,6 +82,7 @@ func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, s
 	if r := validity.CARevocation(status.issued); r != nil && status.Answer != Revoked {
 		status.Answer, status.Revocation = Revoked, r
 	}
+	status.applyLimits(validity, status.imported)
 	return status, validity.Err()
 }
 
@@ -144,7 +145,7 @@ func importedStatus(view *state.View, ca *lifecycle.CACert, serial lifecycle.Raw
 	}
 	facts, _ := lifecycle.ReadCertificate(c.DER) // Apply has parsed it
 	sum := sha256.Sum256(c.DER)
-	out := Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, NotBefore: facts.NotBefore, NotAfter: c.NotAfter, Fingerprint: sum[:]}
+	out := Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, NotBefore: facts.NotBefore, NotAfter: c.NotAfter, Fingerprint: sum[:], imported: c.DER}
 	out.Serial, _ = lifecycle.SerialOf(facts.Serial)
 	if c.Revocation != nil {
 		out.Revocation = &c.Revocation.CertRevocation

@@ -235,6 +235,7 @@ func (c *call) certificate(row *lifecycle.Certificate, renewal health.Certificat
 	}
 	w.Revocation = certRevocation(row.Revocation)
 	c.applyDeadline(&w, row)
+	c.applyLimits(&w, row, nil)
 	if row.Replaces != nil {
 		w.Replaces = wire.Text(row.Replaces.String())
 	}

@@ -94,6 +94,7 @@ func (c *call) splitImported(issuer string, serials []string) (imported []author
 func (c *call) importedCertificate(imported *state.Imported, row *lifecycle.Certificate, renewal health.CertificateRenewal) wire.Certificate {
 	w, sum := c.certificate(row, renewal), sha256.Sum256(imported.DER)
 	w.Serial, w.Imported, w.FingerprintSHA256 = string(imported.ID.Serial), true, hex.EncodeToString(sum[:])
+	c.applyLimits(&w, row, imported.DER) // row has no purposes
 	return w
 }
 

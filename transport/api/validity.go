@@ -38,6 +38,19 @@ func (c *call) applyDeadline(w *wire.Certificate, cert *lifecycle.Certificate) {
 	w.Deadline = transport.ChainDeadline(d, c.now())
 }
 
+// applyLimits corrects the description of a good certificate that the limits of a CA reject. It leaves
+// RenewAfter, because a renewal would not help. der is nil unless the certificate was imported.
+func (c *call) applyLimits(w *wire.Certificate, cert *lifecycle.Certificate, der []byte) {
+	if w.Status != wire.Good {
+		return
+	}
+	check := c.validity().CheckLimits(cert, der)
+	w.Warning = check.Warning
+	if check.Deadline != nil {
+		w.Deadline = transport.ChainDeadline(check.Or(c.validity().Deadline(cert)), c.now())
+	}
+}
+
 // showRenewal needs no credential, like ACME renewal information: a host that renews with its
 // certificate's key has none.
 func (c *call) showRenewal() (any, error) {

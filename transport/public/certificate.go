@@ -154,7 +154,7 @@ func (s *statement) deadline(status publish.Certificate) *health.Deadline {
 // certificateView omits who requested and who revoked the certificate.
 func certificateView(serial string, c publish.Certificate) wire.CertificateStatus {
 	out := wire.CertificateStatus{Serial: serial, Status: string(c.Answer), Issuer: wire.Text(c.Issuer), IssuerKID: wire.Text(c.IssuerKID),
-		NotBefore: wire.Time(c.NotBefore), NotAfter: wire.Time(c.NotAfter), FingerprintSHA256: hex.EncodeToString(c.Fingerprint), IssuerIsRoot: c.IssuerIsRoot}
+		NotBefore: wire.Time(c.NotBefore), NotAfter: wire.Time(c.NotAfter), FingerprintSHA256: hex.EncodeToString(c.Fingerprint), IssuerIsRoot: c.IssuerIsRoot, Warning: c.Warning}
 	if c.Answer == publish.OnHold {
 		out.Status = wire.CertificateOnHold
 	}

@@ -289,6 +289,10 @@ type Certificate struct {
 	// Successor is the serial number of its replacement: replaced_by, or a later certificate of the same
 	// client. It is omitted for an imported certificate.
 	Successor Text `json:"successor,omitempty"`
+
+	// Warning is set if the limits of a CA make only some verifiers reject the certificate, such as those
+	// that trust a cross-signing root.
+	Warning string `json:"warning,omitempty"`
 }
 
 // SAN lists names by kind. The four of X.509 are never nil.

@@ -16,7 +16,7 @@ const (
 type ChainDeadline struct {
 	At     Time   `json:"at"`
 	Passed bool   `json:"passed"`
-	Cause  string `json:"cause"` // ca_revoked, ca_withdrawn, ca_key_lost, ca_expired or crl_overdue
+	Cause  string `json:"cause"` // ca_revoked, ca_withdrawn, ca_key_lost, ca_expired, ca_limits or crl_overdue
 	Detail string `json:"detail"`
 	// OriginalChain is set if the cause is in the chain that was delivered with the certificate,
 	// and the issuer has another chain now.

@@ -280,6 +280,10 @@ type CertificateStatus struct {
 
 	// IssuerIsRoot is set if the request specified the public key of a root in the cluster's trust set.
 	IssuerIsRoot bool `json:"issuer_is_root,omitempty"`
+
+	// Warning is set if the limits of a CA make only some verifiers reject the certificate, such as those
+	// that trust a cross-signing root.
+	Warning string `json:"warning,omitempty"`
 }
 
 // CertificateRevocation has the same information as a CRL entry.

@@ -202,6 +202,7 @@ func showCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	warnAboutLimits(s, row.Warning)
 	return s.Print(certView(row))
 }
 

@@ -79,11 +79,19 @@ func certStatus(s *cmdutil.Session) error {
 		}
 		answer.Deadline = cmp.Or(deadline, answer.Deadline)
 	}
+	warnAboutLimits(s, answer.Warning)
 	status := answer.Deadline.Status(answer.Status)
 	if err := s.Print(certStatusView(s, answer)); err != nil || (answer.Good() && status == wire.Good) {
 		return err
 	}
 	return cmdutil.CheckFailedf("certificate %s is %s", answer.Serial, status)
+}
+
+// warnAboutLimits prints why some verifiers reject a certificate. warning may be empty.
+func warnAboutLimits(s *cmdutil.Session, warning string) {
+	if warning != "" {
+		s.Notef("warning: %s", warning)
+	}
 }
 
 // fetchStatus prefers the response for the serial number alone, whose subject scripts expect. Two

@@ -1,0 +1,138 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority/internal/calimits"
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// A LimitCheck is what the limits of its CAs mean for a certificate that has been issued. It contains
+// none of the certificate's names, because anonymous clients can read it.
+type LimitCheck struct {
+	Deadline *Deadline // set if verifiers with the current roots reject the delivered chain
+	Warning  string    // set if only some verifiers reject the certificate, or only for some purposes
+}
+
+// Or returns the earlier one of the check's deadline and d, which may be nil.
+func (l LimitCheck) Or(d *Deadline) *Deadline { return earlier(d, l.Deadline) }
+
+// CheckLimits compares a certificate with the limits of its CAs, which may have been re-signed or
+// cross-signed since. der is nil for a certificate that has a record. An error is reported as a warning.
+func (v *Validity) CheckLimits(cert *lifecycle.Certificate, der []byte) LimitCheck {
+	view := v.cluster.View
+	ca := view.CACertByKID(cert.IssuerKID)
+	if ca == nil || cert.Profile == lifecycle.ProfileOCSP || v.cluster.Now > cert.NotAfter { // responders are exempt; see pki.CA.Draft
+		return LimitCheck{}
+	}
+	current, errCurrent := v.chainsOf(v.oneChain(ca, v.currentLink))
+	delivered, errDelivered := current, error(nil)
+	if !followsCurrentChain(cert) {
+		delivered, errDelivered = v.chainsOf(v.oneChain(ca, func(ca *lifecycle.CACert) []state.CALink { return v.deliveredLinks(ca, cert) }))
+	}
+	if err := cmp.Or(errCurrent, errDelivered); err != nil {
+		return LimitCheck{Warning: fmt.Sprintf("the limits of the CAs above it are unknown: run chancery issuer show %s", ca.Issuer)}
+	}
+	if !slices.ContainsFunc(slices.Concat(current, delivered), func(c calimits.Chain) bool { return c.Limits().Restricts() }) {
+		return LimitCheck{} // without reading the certificate
+	}
+	claims := calimits.ClaimsOf(view, cert, der)
+	var warnings []string
+	var reported []string // limits
+	for n, chain := range slices.Concat(delivered, current) {
+		violation := chain.Check(claims)
+		withdrawn := v.rootWithdrawn(chain)
+		if violation == nil || withdrawn != nil || slices.Contains(reported, violation.Limit) {
+			continue
+		}
+		isDelivered := n < len(delivered)
+		// A cross-signer is the only way to a trusted root once the direct one is withdrawn.
+		replaced := v.rootWithdrawn(delivered[0])
+		if isDelivered && violation.Total() && (!chain.Cross || replaced != nil) {
+			return LimitCheck{Deadline: v.limitDeadline(cert, chain.CAs[violation.CA], violation, replaced)}
+		}
+		reported = append(reported, violation.Limit)
+		warnings = append(warnings, describeViolation(chain, violation, isDelivered))
+	}
+	if len(warnings) == 0 {
+		return LimitCheck{}
+	}
+	return LimitCheck{Warning: fmt.Sprintf("%s. To see the chain, run chancery issuer show %s", strings.Join(warnings, "; "), ca.Issuer)}
+}
+
+// rootWithdrawn returns when the root of a chain left the trust set, or nil if it has not.
+func (v *Validity) rootWithdrawn(chain calimits.Chain) *Deadline {
+	if root := chain.Root().Row; root != nil && root.IsRoot() {
+		return v.cluster.withdrawal(root)
+	}
+	return nil
+}
+
+// limitDeadline returns since when a limit of ca has rejected cert. withdrawn is set if ca is above a
+// cross-certificate.
+func (v *Validity) limitDeadline(cert *lifecycle.Certificate, ca calimits.CA, violation *pki.Violation, withdrawn *Deadline) *Deadline {
+	row := cmp.Or(ca.Row, v.cluster.View.CACertByKID(cert.IssuerKID))
+	at := max(row.BoundAt, cert.IssuedAt)
+	if withdrawn != nil {
+		at = max(at, withdrawn.At)
+	}
+	at = min(at, v.cluster.Now)
+	return &Deadline{At: at, Since: at, Cause: CALimits, CA: row, limit: violation.Limit}
+}
+
+func describeViolation(chain calimits.Chain, violation *pki.Violation, isDelivered bool) string {
+	who, effect := "verifiers", "reject it"
+	if chain.Cross {
+		who = "verifiers that trust only the cross-signing root " + chain.Root().Name()
+	}
+	switch {
+	case violation.Uncertain:
+		effect = "may reject it"
+	case violation.Partial:
+		effect = "reject it for some of its purposes"
+	}
+	if !isDelivered {
+		effect += " with its issuer's current chain"
+	}
+	return fmt.Sprintf("%s %s, because %s", who, effect, violation.Limit)
+}
+
+// oneChain returns a chain from ca to its root. Of several links that candidates returns for a CA, it
+// takes the last, which is the oldest. The root is the newest certificate of its key.
+func (v *Validity) oneChain(ca *lifecycle.CACert, candidates func(*lifecycle.CACert) []state.CALink) []state.CALink {
+	links := state.LinksAbove(ca, func(ca *lifecycle.CACert) []state.CALink {
+		all := candidates(ca)
+		return all[len(all)-1:]
+	})
+	if top := &links[len(links)-1]; top.EndsAtRoot() {
+		root := v.newestRoot(*top)
+		top.Certs = append(slices.Clone(top.Certs[:len(top.Certs)-1]), root)
+	}
+	return links
+}
+
+// chainsOf returns the limits along a chain, and along the cross-certificate of its root.
+func (v *Validity) chainsOf(links []state.CALink) (chains []calimits.Chain, err error) {
+	var id string
+	for _, link := range links {
+		id += fmt.Sprint(linkID{link.CA.KID, link.Own().ID, link.Binding.Index})
+	}
+	if chains, ok := v.limits[id]; ok {
+		return chains, nil
+	}
+	graph := calimits.Graph{View: v.cluster.View, Now: v.cluster.Now}
+	if slices.ContainsFunc(links, func(l state.CALink) bool { return l.Kind != state.LinkCurrent }) {
+		chains, err = graph.ChainsOfLinks(links)
+	} else {
+		chains, err = graph.Chains(links[0].CA)
+	}
+	if err == nil {
+		v.limits[id] = chains
+	}
+	return chains, err
+}
