@@ -65,7 +65,7 @@ func (c *GatherRevocations) Check() error {
 // AsRequest converts the command to a request that can share an entry with others. It returns
 // nil if the command needs its own entry.
 func (c *RevokeCertificates) AsRequest(h *Header) *RevocationRequest {
-	if len(c.Items) != 1 || len(c.Untracked) > 0 || h.RequestID == "" || len(h.Reads) > MaxGatheredReads {
+	if len(c.Items) != 1 || len(c.Untracked) > 0 || len(c.Keys) > 0 || h.RequestID == "" || len(h.Reads) > MaxGatheredReads {
 		return nil
 	}
 	return &RevocationRequest{Actor: h.Actor, RequestID: h.RequestID, RequestDigest: h.RequestDigest, Reads: h.Reads, Item: c.Items[0]}

@@ -19,6 +19,30 @@ type Fence struct {
 	SettledAt    Instant      `cbor:"12,keyasint,omitempty"` // 0 = not yet
 	SettledIndex uint64       `cbor:"13,keyasint,omitempty"`
 	Nodes        []FencedNode `cbor:"14,keyasint,omitempty"` // one for each node that might have signed, sorted by id
+
+	// More is set if the entry had several revocations of key pairs. The fields above describe the
+	// first. From Format 9 on.
+	More []FencedKey `cbor:"15,keyasint,omitempty" json:",omitempty"`
+}
+
+// A FencedKey has the fields of a Fence that differ between the revocations of one entry.
+type FencedKey struct {
+	Cause    string   `cbor:"1,keyasint"`
+	Key      KeyID    `cbor:"2,keyasint"`
+	Versions []uint64 `cbor:"3,keyasint"`
+	Subject  string   `cbor:"4,keyasint,omitempty"`
+}
+
+// Parts returns f, followed by a copy of it for each item of More.
+func (f *Fence) Parts() []*Fence {
+	parts := []*Fence{f}
+	for _, k := range f.More {
+		part := *f
+		part.Cause, part.Key, part.Versions, part.Subject = k.Cause, k.Key, k.Versions, k.Subject
+		part.More = nil
+		parts = append(parts, &part)
+	}
+	return parts
 }
 
 // Event returns the kind of the lifecycle leaf that reports the progress of the fence. For

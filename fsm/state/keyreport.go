@@ -1,0 +1,131 @@
+package state
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// HasOneKeyPair reports whether revoking one key pair of a version means revoking the version.
+func (r rows) HasOneKeyPair(v *lifecycle.Version) bool {
+	return v.Shared != nil || len(r.Instances(v.Key, v.Number)) == 1
+}
+
+// UnrevokedKeyPair returns the instance that represents a kid. It returns nil if there is none, or if the
+// key pair is destroyed or was revoked as compromised, so that another revocation would add nothing.
+func (r rows) UnrevokedKeyPair(kid string) *lifecycle.Instance {
+	row := get[KIDRow](r.hot, TableKIDs, kid)
+	if row == nil {
+		return nil
+	}
+	v, i := r.Version(row.Key, row.Version), r.representative(row)
+	if v == nil || i == nil || v.State.Terminal() {
+		return nil
+	}
+	erased := i.Condition == lifecycle.Erased && !i.VerifyOnly(v)
+	if i.Condition == lifecycle.InstanceBad || (erased && !r.HasOneKeyPair(v)) {
+		return nil
+	}
+	return i
+}
+
+// A KeyReport says how the public key of one of the cluster's key pairs was reported as compromised.
+type KeyReport struct {
+	Serial lifecycle.RawSerial // of the revoked certificate; "" if that is unknown, or a credential was reported
+
+	// Own is set if the certificate is the key pair's own CA, code or timestamp certificate. Any other
+	// report proves nothing, because anyone can get a public key certified.
+	Own bool
+}
+
+// KeyReports finds the reports about the key pairs of one state.
+type KeyReports struct {
+	view        *View
+	credentials keySet
+}
+
+// KeyReports reads the reported credentials, once for any number of key pairs.
+func (v *View) KeyReports() KeyReports { return KeyReports{v, v.reportedKeySet()} }
+
+// Of returns a report about a key pair, preferably of its own certificate, or nil if there is none.
+// sshHash is the SHA-256 of the public key in SSH's encoding, or nil. It reads only the certificates
+// that have this public key.
+func (k KeyReports) Of(i *lifecycle.Instance, sshHash []byte) (*KeyReport, error) {
+	if own, err := k.view.ownCAReport(i.KID); own != nil || err != nil {
+		return own, err
+	}
+	spkiHash := sha256.Sum256(i.SPKI)
+	hashes, login := [][]byte{spkiHash[:]}, keyFromHash(hashSPKI(i.SPKI))
+	if sshHash != nil {
+		hashes = append(hashes, sshHash)
+		login.source = lifecycle.FromSSHKey.Of("SHA256:" + base64.RawStdEncoding.EncodeToString(sshHash))
+	}
+	marked := slices.Clone(hashes) // the marks cover certificates without a record
+	for _, issuer := range k.view.certifiersOfKeyPair(i) {
+		marked = append(marked, scopedKeyHash(lifecycle.ScopeIssuer, spkiHash[:], lifecycle.Owner{}, issuer))
+	}
+	var report *KeyReport
+	if k.credentials.has(login) {
+		report = new(KeyReport)
+	}
+	err := k.view.cold(func(r Reader) error {
+		for _, hash := range marked {
+			if mark := r.Get(TableCertKeys, keyMark(hash)); len(mark) > 0 && mark[0] == keyCompromised {
+				report = new(KeyReport)
+			}
+		}
+		for _, hash := range hashes {
+			_, serials := keyRows(r, hash, maxKeyCerts)
+			for _, serial := range serials {
+				c, err := k.view.readCertificate(r, serial)
+				if err != nil {
+					return err
+				}
+				if c == nil || c.Revocation == nil || !c.Revocation.Reason.IsCompromise() {
+					continue
+				}
+				report = &KeyReport{Serial: lifecycle.NewRawSerial(serial[:]), Own: c.Instance == i.KID}
+				if report.Own {
+					return nil
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the certificates of key pair %s: %w", i.KID, err)
+	}
+	return report, nil
+}
+
+// ownCAReport returns the compromise of a certificate that a CA key has used, or nil.
+func (v *View) ownCAReport(kid string) (*KeyReport, error) {
+	ca := v.CACertByKID(kid)
+	if ca == nil {
+		return nil, nil
+	}
+	links, err := v.CALinks(ca)
+	for _, link := range links {
+		if r := link.Own().Revocation; link.Kind != LinkUnused && r != nil && r.Reason.IsCompromise() {
+			return &KeyReport{Serial: link.Own().ID.Serial, Own: true}, nil
+		}
+	}
+	return nil, err
+}
+
+// certifiersOfKeyPair returns the issuers that may have signed the code or timestamp certificate of i.
+func (r rows) certifiersOfKeyPair(i *lifecycle.Instance) (issuers []lifecycle.KeyID) {
+	switch {
+	case i.Certificate == nil:
+	case !i.Certificate.Imported():
+		issuers = append(issuers, r.Key(i.Key).Issuer)
+	default:
+		for _, is := range list[lifecycle.Issuer](r.hot, TableIssuers, "") {
+			issuers = append(issuers, is.Name)
+		}
+	}
+	return issuers
+}
