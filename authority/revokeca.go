@@ -7,15 +7,16 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // checkStopsCA refuses to report a CA key of the cluster as compromised through a certificate whose
-// revocation would leave that key in use. Revoking the key takes another permission, and a fence.
-func checkStopsCA(v *state.View, id lifecycle.UntrackedID, spkiHash []byte, scope lifecycle.CompromiseScope) error {
+// revocation would leave that key in use. keys are the key pairs that the same request revokes.
+func checkStopsCA(v *state.View, keys []command.Revoke, id lifecycle.UntrackedID, spkiHash []byte, scope lifecycle.CompromiseScope) error {
 	ca := v.CAByPublicKey(spkiHash)
-	if ca == nil || v.CAKeyDistrustedAt(ca) != 0 || v.Clock() > ca.NotAfter {
+	if ca == nil || v.CAKeyDistrustedAt(ca) != 0 || v.Clock() > ca.NotAfter || revokesKeyPair(keys, ca.Issuer, ca.Version, ca.Node) {
 		return nil
 	}
 	links, err := v.CALinks(ca)
@@ -37,7 +38,7 @@ func checkStopsCA(v *state.View, id lifecycle.UntrackedID, spkiHash []byte, scop
 // remainingCAWarning lists the valid certificates that a CA key of the cluster has left, or returns "".
 func remainingCAWarning(v *state.View, spkiHash []byte) (string, error) {
 	ca := v.CAByPublicKey(spkiHash)
-	if ca == nil || ca.IsRoot() {
+	if ca == nil || ca.IsRoot() || v.UnrevokedKeyPair(ca.KID) == nil { // the leader revokes the certificates of a revoked key
 		return "", nil
 	}
 	links, err := v.AcceptedLinks(ca, v.Clock())

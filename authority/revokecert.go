@@ -15,10 +15,20 @@ import (
 // RevokeCertificates revokes certificates of one issuer. Operators of the issuer may do it,
 // and a caller who requested all of the certificates. It refuses CA certificates.
 func (s *Service) RevokeCertificates(ctx context.Context, req Request, issuer string, items []command.RevokeItem) (Result, error) {
-	return s.revokeCertificates(ctx, req, issuer, items, false)
+	return s.RevokeCertificatesWith(ctx, req, issuer, items, RevokeOptions{})
 }
 
-func (s *Service) revokeCertificates(ctx context.Context, req Request, issuer string, items []command.RevokeItem, ca bool) (Result, error) {
+// RevokeOptions extend a revocation beyond ordinary certificates.
+type RevokeOptions struct {
+	CA bool // the caller means to revoke CA certificates
+
+	// Keys is set if the caller has specified each certificate, and has not selected them with a search.
+	// The compromise of a key pair's own certificate then revokes that key pair, if the caller may.
+	Keys bool
+}
+
+// RevokeCertificatesWith is RevokeCertificates with options.
+func (s *Service) RevokeCertificatesWith(ctx context.Context, req Request, issuer string, items []command.RevokeItem, opts RevokeOptions) (Result, error) {
 	slices.SortFunc(items, func(a, b command.RevokeItem) int { return bytes.Compare(a.Serial[:], b.Serial[:]) })
 	serials := make([]lifecycle.Serial, len(items))
 	for i := range items {
@@ -36,16 +46,24 @@ func (s *Service) revokeCertificates(ctx context.Context, req Request, issuer st
 	if requestedAll(req.Caller.Owner(), found) {
 		verb = access.CertRevokeOwn
 	}
-	return s.change(ctx, req.of("cert.revoke"), verb, lifecycle.KeyID(issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
+	keys := keyRevoker{req: req, explicit: opts.Keys}
+	r, err := s.change(ctx, req.of("cert.revoke"), verb, lifecycle.KeyID(issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := checkIssuer(issuer, serials, found); err != nil {
 			return nil, nil, err
 		}
-		return &command.RevokeCertificates{Items: items}, nil, prepareRevokeItems(v, req.Caller.Principal, items, found, ca)
+		c := &command.RevokeCertificates{Items: items}
+		c.Keys = keys.plan(v, reportedRows(items, found))
+		return c, nil, prepareRevokeItems(v, req.Caller.Principal, c, found, opts.CA)
 	})
+	if err == nil {
+		r.Warnings = keys.warnings(s.View(), r, reportedRows(items, found))
+	}
+	return r, err
 }
 
 // prepareRevokeItems rejects CA certificates unless ca is set, and sets the scope of compromises.
-func prepareRevokeItems(v *state.View, principal string, items []command.RevokeItem, rows []*lifecycle.Certificate, ca bool) (err error) {
+func prepareRevokeItems(v *state.View, principal string, c *command.RevokeCertificates, rows []*lifecycle.Certificate, ca bool) (err error) {
+	items := c.Items
 	if err := checkNoCACerts(items, rows); err != nil && !ca {
 		return err
 	}
@@ -54,15 +72,19 @@ func prepareRevokeItems(v *state.View, principal string, items []command.RevokeI
 			items[i].Scope, err = compromiseScope(v, principal, rows[i])
 		}
 		if row := rows[i]; err == nil && items[i].Reason.IsCompromise() && isCACertificate(row) {
-			err = checkStopsCA(v, lifecycle.UntrackedID{KID: row.IssuerKID, Serial: lifecycle.NewRawSerial(row.Serial[:])}, row.SPKIHash, items[i].Scope)
+			err = checkStopsCA(v, c.Keys, idOf(row), row.SPKIHash, items[i].Scope)
 		}
 	}
 	return err
 }
 
+func idOf(c *lifecycle.Certificate) lifecycle.UntrackedID {
+	return lifecycle.UntrackedID{KID: c.IssuerKID, Serial: lifecycle.NewRawSerial(c.Serial[:])}
+}
+
 // RevokeCACertificates is RevokeCertificates for CA certificates too.
 func (s *Service) RevokeCACertificates(ctx context.Context, req Request, issuer string, items []command.RevokeItem) (Result, error) {
-	return s.revokeCertificates(ctx, req, issuer, items, true)
+	return s.RevokeCertificatesWith(ctx, req, issuer, items, RevokeOptions{CA: true})
 }
 
 // ReleaseCertificates removes certificates of one issuer that are on hold from its CRLs.

@@ -54,6 +54,15 @@ type CertRevocationSpec struct {
 	InvalidityAt lifecycle.Instant
 	Comment      string
 	CA           bool // the caller means to revoke CA certificates
+	Keys         bool // see RevokeOptions
+}
+
+// items returns the revocation of each row.
+func (spec CertRevocationSpec) items(rows []*lifecycle.Certificate) (items []command.RevokeItem) {
+	for _, row := range rows {
+		items = append(items, command.RevokeItem{Serial: row.Serial, Reason: spec.Reason, InvalidityAt: spec.InvalidityAt, Comment: spec.Comment})
+	}
+	return items
 }
 
 // RevokeSelection revokes certificates whether or not the state has their rows. An untracked
@@ -63,16 +72,14 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 	if spec.InvalidityAt, err = s.checkPastTime("invalidity_at", spec.InvalidityAt); err != nil {
 		return Result{}, err
 	}
-	return s.change(ctx, req.of("cert.revoke"), access.CertRevoke, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
+	keys := keyRevoker{req: req, explicit: spec.Keys}
+	r, err := s.change(ctx, req.of("cert.revoke"), access.CertRevoke, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
 		rows, untracked, err := sel.resolve(v, spec.Reason.IsCompromise())
 		if err != nil {
 			return nil, nil, err
 		}
-		c := new(command.RevokeCertificates)
-		for _, row := range rows {
-			c.Items = append(c.Items, command.RevokeItem{Serial: row.Serial, Reason: spec.Reason, InvalidityAt: spec.InvalidityAt, Comment: spec.Comment})
-		}
-		if err := prepareRevokeItems(v, req.Caller.Principal, c.Items, rows, spec.CA); err != nil {
+		c := &command.RevokeCertificates{Items: spec.items(rows), Keys: keys.plan(v, spec.reported(rows, untracked))}
+		if err := prepareRevokeItems(v, req.Caller.Principal, c, rows, spec.CA); err != nil {
 			return nil, nil, err
 		}
 		for _, p := range untracked {
@@ -81,7 +88,7 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 				it.Scope, err = untrackedScope(v, req.Caller.Principal, p, it.SPKIHash)
 			}
 			if err == nil && spec.Reason.IsCompromise() && p.isCA() {
-				err = checkStopsCA(v, it.ID, it.SPKIHash, it.Scope)
+				err = checkStopsCA(v, c.Keys, it.ID, it.SPKIHash, it.Scope)
 			}
 			if err != nil {
 				return nil, nil, err
@@ -90,6 +97,16 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 		}
 		return c, nil, nil
 	})
+	if err != nil || !spec.Reason.IsCompromise() {
+		return r, err
+	}
+	v := s.View()
+	if rows, untracked, err := sel.resolve(v, true); err != nil {
+		r.Warnings = []string{unknownKeysWarning(err)}
+	} else {
+		r.Warnings = keys.warnings(v, r, spec.reported(rows, untracked))
+	}
+	return r, nil
 }
 
 // keyHolderActor is the actor of RevokeByKeyHolder. It is not a valid principal name.

@@ -78,7 +78,7 @@ func (c *Client) changeAndWait(ctx context.Context, cl *call, op *wire.Operation
 	defer cancel()
 	if last, _ := c.waitAt(waiting, answered, op.RequestID, level, nil); last != nil && last.Verb != "" {
 		// Only the first answer has these.
-		last.Loss, last.Warnings = op.Loss, op.Warnings
+		last.Loss, last.Warnings, last.Revoked = op.Loss, op.Warnings, op.Revoked
 		for _, next := range op.Next {
 			if !strings.HasPrefix(next, "chancery wait ") { // the hint how to wait is replaced by a current one
 				last.Next = append(last.Next, next)

@@ -48,6 +48,8 @@ func (c Cluster) keyCertificateDefect(k *lifecycle.Key, h Holder) (cause, next s
 		}
 		return fmt.Sprintf("%s has not issued one", k.Issuer), automatic
 	case cert.Imported(): // see importProblems
+	case cert.Revocation != nil && cert.Revocation.Reason.IsCompromise():
+		return "the certificate is revoked", RevokeCompromisedHint(c.View, h.Instance)
 	case cert.Revocation != nil:
 		return "the certificate is revoked", rotateHint(k)
 	case c.View.RevokedInChain(c.View.CACertByKID(cert.IssuerKID)) != nil:

@@ -38,6 +38,7 @@ func (c Cluster) ScanKeys() KeyScan {
 	}
 	counts := map[kind]int{}
 	var warnings []Finding
+	reports := c.View.KeyReports()
 	c.View.EachKey("", func(k *lifecycle.Key) bool {
 		scan.Total++
 		c.addToCeremony(&scan.ceremony, k)
@@ -54,15 +55,18 @@ func (c Cluster) ScanKeys() KeyScan {
 		if k.Active == 0 && !ended {
 			scan.WithoutActive++
 		}
+		reported := c.reportedKeyPairs(reports, k)
 		open, closed := c.leakHoldouts(k.ID)
 		if len(notices.found) < maxKeyFindings {
 			notices.leaked(k, closed)
 			notices.keyGrowth(k, false)
 			notices.blockedErasures(k)
+			notices.found = append(notices.found, reported.notices...)
 		}
 		p.found = p.found[:0]
 		p.key(k, late, ended)
 		p.leaked(k, open)
+		p.found = append(p.found, reported.problems...)
 		p.keyCertificates(k)
 		for _, problem := range c.KeyProblems(k) {
 			p.record(problem, string(problem.Key), "")

@@ -105,6 +105,7 @@ const (
 	codeTestOutdated          Code = "consumer_test_outdated"
 	codeKeyCertificateInvalid Code = "key_certificate_invalid"
 	codeRevokedCAAccepted     Code = "revoked_ca_accepted"
+	codeKeyReported           Code = "key_reported_compromised" // a notice unless the report is about the key's own certificate
 	codeTaskFailing           Code = "task_failing"
 )
 

@@ -29,7 +29,7 @@ func (c *call) revokeCertificate(req authority.Request, in *wire.RevokeCertifica
 			Serials: []string{string(imported.ID.Serial)}, Reason: in.Reason, InvalidityAt: in.InvalidityAt, Comment: in.Comment, CA: in.CA})
 	}
 	item := command.RevokeItem{Serial: row.Serial, Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment}
-	return c.revoke(req, string(row.Issuer), []command.RevokeItem{item}, in.CA)
+	return c.revoke(req, string(row.Issuer), []command.RevokeItem{item}, authority.RevokeOptions{CA: in.CA, Keys: true})
 }
 
 func (c *call) revokeCertificates(req authority.Request, in *wire.RevokeCertificates) (any, error) {
@@ -38,35 +38,35 @@ func (c *call) revokeCertificates(req authority.Request, in *wire.RevokeCertific
 		return nil, err
 	}
 	if len(sel.Presented) > 0 {
-		return c.revokeSelection(req, c.selectArchived(sel), authority.CertRevocationSpec{Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment, CA: in.CA})
+		return c.revokeSelection(req, c.selectArchived(sel), authority.CertRevocationSpec{Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment,
+			CA: in.CA, Keys: !in.KeepKeys})
 	}
 	items := make([]command.RevokeItem, len(sel.Serials))
 	for i, s := range sel.Serials {
 		items[i] = command.RevokeItem{Serial: s, Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment}
 	}
-	return c.revoke(req, in.Issuer, items, in.CA)
+	return c.revoke(req, in.Issuer, items, authority.RevokeOptions{CA: in.CA, Keys: !in.KeepKeys})
 }
 
 // revoke revokes certificates and describes them in the answer, so that a caller with a wrong
 // serial number notices it.
-func (c *call) revoke(req authority.Request, issuer string, items []command.RevokeItem, ca bool) (any, error) {
+func (c *call) revoke(req authority.Request, issuer string, items []command.RevokeItem, opts authority.RevokeOptions) (any, error) {
 	sel := authority.CertificateSelection{Issuer: issuer}
 	for _, item := range items {
 		sel.Serials = append(sel.Serials, item.Serial)
 	}
 	if sel = c.selectArchived(sel); len(sel.Presented) > 0 {
-		return c.revokeSelection(req, sel, authority.CertRevocationSpec{Reason: items[0].Reason, InvalidityAt: items[0].InvalidityAt, Comment: items[0].Comment, CA: ca})
+		return c.revokeSelection(req, sel, authority.CertRevocationSpec{Reason: items[0].Reason, InvalidityAt: items[0].InvalidityAt, Comment: items[0].Comment,
+			CA: opts.CA, Keys: opts.Keys})
 	}
-	do := c.Service.RevokeCertificates
-	if ca {
-		do = c.Service.RevokeCACertificates
-	}
-	r, err := do(c.r.Context(), req, issuer, items)
+	before := c.Service.View()
+	r, err := c.Service.RevokeCertificatesWith(c.r.Context(), req, issuer, items, opts)
 	answer, err := c.operation(requested{key: issuer, reason: items[0].Reason, comment: items[0].Comment}, r, err)
 	op, ok := answer.(*wire.Operation)
 	if err != nil || !ok {
 		return answer, err
 	}
+	c.warnOfDistrust(op, before, r.Change)
 	var serials []lifecycle.Serial
 	for _, item := range items[:min(len(items), maxNamed)] {
 		serials = append(serials, item.Serial)
@@ -95,12 +95,12 @@ func (c *call) stateAfter(r authority.Result) (*state.View, error) {
 
 // previewRevokeCertificates counts the certificates that a dry run revoked, and lists those that it
 // skipped. Apply accepts a revocation if it can revoke any of them.
-func (*call) previewRevokeCertificates(op *wire.Operation, p *planned, c *command.RevokeCertificates) error {
+func (c *call) previewRevokeCertificates(op *wire.Operation, p *planned, body *command.RevokeCertificates) error {
 	var serials []string // in the order of p.outcome.Groups
-	for _, item := range c.Items {
+	for _, item := range body.Items {
 		serials = append(serials, item.Serial.String())
 	}
-	for _, item := range c.Untracked {
+	for _, item := range body.Untracked {
 		serials = append(serials, string(item.ID.Serial))
 	}
 	skipped := 0
@@ -117,12 +117,17 @@ func (*call) previewRevokeCertificates(op *wire.Operation, p *planned, c *comman
 		result = "put on hold"
 	}
 	p.say("%d of %d selected certificates would be %s", len(serials)-skipped, len(serials), result)
-	return nil
+	return c.previewKeyPairs(op, p, body)
 }
 
-// certsRevoked warns that a compromised key may have certificates that were not found.
+// certsRevoked reports the key pairs that were revoked too, and warns that a compromised key may have
+// certificates that were not found.
 func (c *call) certsRevoked(op *wire.Operation, done applied) {
-	if c.certsPublished(op, done); !op.Reason.IsCompromise() {
+	c.certsPublished(op, done)
+	for _, pair := range keyPairsRevokedBy(done.v, done.outcome) {
+		addRevokedKeyPair(op, done.v, pair)
+	}
+	if !op.Reason.IsCompromise() {
 		return
 	}
 	for _, w := range c.uncountedWarnings(done.v, "") {

@@ -34,7 +34,10 @@ func (t *crlTracker) revokedCertificates(v *state.View) (revoked health.Revocati
 		t.untestable = new(sample.WhyEntryUntestable(v, t.outcome.Index, t.requestID))
 		t.revoked = health.CertificatesRevokedBy(v, t.outcome.Index, t.requestID)
 	}
-	return health.RevokedCertificatesOf(v, state.Revoked{At: t.at, CertIndex: t.outcome.Index, Certificates: t.revoked, Untestable: *t.untestable}, t.kids)
+	revoked, known = health.RevokedCertificatesOf(v, state.Revoked{At: t.at, CertIndex: t.outcome.Index, Certificates: t.revoked, Untestable: *t.untestable}, t.kids)
+	pairs := keyPairsRevokedBy(v, t.outcome)
+	onlyKeyPairs := len(pairs) > 0 && t.kids != nil && len(t.kids) == 0
+	return withKeyPairs(v, revoked, t.outcome, pairs), known || onlyKeyPairs
 }
 
 // confirmed reports whether every required consumer has dropped what the request revoked.

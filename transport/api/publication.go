@@ -47,6 +47,17 @@ type publication struct {
 
 func (p *publication) complete() bool { return len(p.pending)+len(p.external) == 0 && !p.importing }
 
+// add makes p wait for other too.
+func (p *publication) add(other publication) {
+	p.at = max(p.at, other.at)
+	for _, ca := range other.pending {
+		if !slices.Contains(p.pending, ca) {
+			p.pending = append(p.pending, ca)
+		}
+	}
+	p.external = append(p.external, other.external...)
+}
+
 // require adds the CRL of ca, which must reflect the log entry at index.
 func (p *publication) require(h health.Cluster, ca *lifecycle.CACert, index uint64) {
 	at := h.PublishedAt(ca.KID, index)
@@ -196,6 +207,9 @@ func (t *crlTracker) certificates(h health.Cluster) publication {
 	if !p.complete() && t.kids == nil {
 		t.kids = t.call.changedKIDs(h.View, t.outcome, t.requestID)
 		p = certPublication(h, t.outcome, t.kids)
+	}
+	for _, pair := range keyPairsRevokedBy(h.View, t.outcome) {
+		p.add(caPublication(h, asKeyRevocation(t.outcome, pair)))
 	}
 	return p
 }

@@ -74,12 +74,14 @@ func (c *call) renewPresented(service *issuing.Service, in *wire.RenewCertificat
 }
 
 func (c *call) revokeSelection(req authority.Request, sel authority.CertificateSelection, spec authority.CertRevocationSpec) (any, error) {
+	before := c.Service.View()
 	r, err := c.Service.RevokeSelection(c.r.Context(), req, sel, spec)
 	answer, err := c.operation(requested{key: sel.Issuer, reason: spec.Reason, comment: spec.Comment}, r, err)
 	op, ok := answer.(*wire.Operation)
 	if err != nil || !ok {
 		return answer, err
 	}
+	c.warnOfDistrust(op, before, r.Change)
 	v, err := c.stateAfter(r)
 	if err != nil {
 		return nil, err

@@ -344,6 +344,18 @@ type RevokeCertificates struct {
 	// Certificates specifies more certificates in PEM or OpenSSH format, one each. They need no
 	// record if one of the issuer's keys signed them. With these, issuer may be empty.
 	Certificates []string `json:"certificates,omitempty"`
+
+	// KeepKeys revokes only certificates; set it if they are the result of a search. Without it, the
+	// compromise of a key's own CA, code or timestamp certificate also revokes that key pair, if the
+	// caller may revoke it.
+	KeepKeys bool `json:"keep_keys,omitempty"`
+}
+
+// RevokedKeyPair is a key pair that was revoked because its own certificate is compromised.
+type RevokedKeyPair struct {
+	Key     string `json:"key"`
+	Version uint64 `json:"version"`
+	Node    string `json:"node,omitempty"` // set if other nodes have their own key pairs of the version
 }
 
 // RevokedCertificate is a revoked certificate. If its key is compromised, it also lists the

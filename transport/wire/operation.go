@@ -80,6 +80,8 @@ type Operation struct {
 	// AwaitsCertificate is set while the active version of an external issuer cannot issue, because its
 	// parent has not signed its CA certificate yet.
 	AwaitsCertificate bool `json:"awaits_certificate,omitempty"`
+
+	RevokedKeyPairs []RevokedKeyPair `json:"revoked_key_pairs,omitempty"` // cert revoke
 }
 
 // LiveCertificates counts a principal's certificates that are neither expired nor revoked.

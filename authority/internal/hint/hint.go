@@ -42,11 +42,15 @@ func Release(v *state.View, kid string) string {
 
 // RevokeCAKey returns the command that revokes only the key of ca, without the reason.
 func RevokeCAKey(v *state.View, ca *lifecycle.CACert) string {
-	revoke := fmt.Sprintf("chancery key revoke %s --version %d", ca.Issuer, ca.Version)
-	if ca.Shared() || len(v.Instances(ca.Issuer, ca.Version)) == 1 {
-		return revoke
+	return RevokeKeyPair(v, v.Version(ca.Issuer, ca.Version), ca.KID)
+}
+
+// RevokeKeyPair returns the command that revokes only one key pair of a version, without the reason.
+func RevokeKeyPair(v *state.View, ver *lifecycle.Version, kid string) string {
+	if v.HasOneKeyPair(ver) {
+		return fmt.Sprintf("chancery key revoke %s --version %d", ver.Key, ver.Number)
 	}
-	return fmt.Sprintf("chancery key revoke %s --instance=%s", ca.Issuer, ca.KID)
+	return fmt.Sprintf("chancery key revoke %s --instance=%s", ver.Key, kid)
 }
 
 // Share returns how a node gets a copy of a version. share is the command for a cluster without a kit.

@@ -142,7 +142,7 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 		// The plan succeeds, because scripts use it to check that nothing is left to revoke.
 		b.Warnings = append(b.Warnings, "the command would fail: "+cause)
 	}
-	in.CA = b.hasCA
+	in.CA, in.KeepKeys = b.hasCA, in.Reason.IsCompromise()
 	if b.Plan {
 		if err := planBatches(s, c, in, b); err != nil {
 			return err
@@ -325,11 +325,12 @@ func planBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificate
 	for _, issuer := range output.SortedKeys(b.serials) {
 		for batch := range slices.Chunk(b.serials[issuer], size) {
 			in.Issuer, in.Serials = issuer, batch
-			op, err := c.RevokeCertificates(s.Ctx, in, client.Plan())
+			op, err := requestRevocation(s, c, in, client.Plan())
 			if err != nil {
 				return err
 			}
 			others.add(op)
+			b.Warnings = cmdutil.MergeWarnings(b.Warnings, op.Warnings)
 			for _, cert := range op.Revoked {
 				for _, serial := range cert.AlsoRevoked {
 					sameKey[serial] = true
@@ -387,6 +388,7 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 			}
 			b.Revoked += len(batch)
 			others.add(op)
+			b.Warnings = cmdutil.MergeWarnings(b.Warnings, op.Warnings)
 			op.Revoked = nil // saves memory
 			committed = append(committed, op)
 			if visible := progress.Setf("revoking certificates: %d of %d", b.Revoked, b.Count); !visible {

@@ -1,6 +1,7 @@
 package certcmd
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -68,6 +69,10 @@ func newCmdCertRevoke() *cmdutil.Command {
 		Description: `
 			Select certificates with arguments, with --file, or with filters such as --issuer. Only
 			a revocation with the reason certificateHold can be undone.
+
+			If an argument is the CA, code or timestamp certificate of one of the cluster's keys, a
+			compromise also revokes that key pair, as key revoke does. This requires the permission
+			to revoke that key. With --file or filters, the command only prints a warning.
 
 			The command waits until the nodes serve a CRL that lists the revoked certificates. If no
 			running node can sign the CRL, the command prints a warning and succeeds. With
@@ -143,16 +148,28 @@ func revokeCerts(s *cmdutil.Session) error {
 	return finishNaming(s, sel, op, err)
 }
 
-// sendRevocation revokes certificates. If a node makes timestamps under one of them, it waits
-// until that has ended.
+// requestRevocation omits KeepKeys for a server that does not know it. While the cluster has such a
+// node, a certificate's revocation revokes no key pair.
+func requestRevocation(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, opts ...client.Option) (*wire.Operation, error) {
+	op, err := c.RevokeCertificates(s.Ctx, in, opts...)
+	if refused, ok := errors.AsType[*wire.Error](err); ok && in.KeepKeys && refused.MayNeedNewerServer() {
+		in.KeepKeys = false
+		return c.RevokeCertificates(s.Ctx, in, opts...)
+	}
+	return op, err
+}
+
+// sendRevocation revokes certificates. If that revokes a key pair, or a node makes timestamps under
+// one of them, it waits until no node can sign with it.
 func sendRevocation(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, more ...client.Option) (*wire.Operation, error) {
-	op, err := c.RevokeCertificates(s.Ctx, in, append(s.ChangeOptions(), more...)...)
+	op, err := requestRevocation(s, c, in, append(s.ChangeOptions(), more...)...)
 	if err != nil || op.Plan || op.Fenced == nil || op.Has(wire.Fenced) {
 		return op, err
 	}
 	last, err := operation.Follow(s, c, op, wire.Fenced)
 	if last != nil {
 		last.Revoked = op.Revoked
+		last.Warnings = cmdutil.MergeWarnings(op.Warnings, last.Warnings)
 	}
 	return last, err
 }
