@@ -13,7 +13,8 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
-	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/authority/internal/calimits"
+	"github.com/chancery-project/chancery/authority/internal/limitchange"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -40,7 +41,8 @@ func (s *Service) CreateIssuer(ctx context.Context, req Request, spec IssuerSpec
 		return Result{}, Refuse(state.Invalid, "", "%v", err)
 	}
 	var warnings []string
-	r, err := s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(spec.Key.Name), func(v *state.View) (command.Body, []command.RowRef, error) {
+	var created *command.CreateIssuer
+	r, err := s.changeIssuer(ctx, req, spec.Key.Name, func(v *state.View) (command.Body, []command.RowRef, error) {
 		if old := v.Key(lifecycle.KeyID(spec.Key.Name)); old != nil {
 			return nil, nil, nameTakenError(v, old)
 		}
@@ -50,6 +52,10 @@ func (s *Service) CreateIssuer(ctx context.Context, req Request, spec IssuerSpec
 		}
 		c, err := s.planIssuer(v, spec, existing)
 		if err != nil {
+			return nil, nil, err
+		}
+		created = c
+		if err := s.checkCertifiable(v, req.Caller, c); err != nil {
 			return nil, nil, err
 		}
 		if err := s.checkHoldersAvailable(ctx, v, &c.Key); err != nil {
@@ -65,8 +71,8 @@ func (s *Service) CreateIssuer(ctx context.Context, req Request, spec IssuerSpec
 		}
 		warnings = append(warnings, risk...)
 		return c, []command.RowRef{{Table: string(state.TableKeys), Key: spec.Key.Name}}, err
-	})
-	r.Warnings = warnings
+	}, func(review limitchange.Review) []string { return review.Create(created) })
+	r.Warnings = append(warnings, r.Warnings...)
 	return r, err
 }
 
@@ -140,27 +146,15 @@ func subjectOf(ca *lifecycle.CACert) []byte {
 
 // SetIssuer changes the terms of an issuer's next CA certificates, CRLs and OCSP answers.
 func (s *Service) SetIssuer(ctx context.Context, req Request, name string, terms lifecycle.IssuerTerms) (Result, error) {
-	var warnings []string
-	r, err := s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.changeIssuer(ctx, req, name, func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := pki.CheckTerms(&terms); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
 		}
 		if err := checkACME(v, lifecycle.KeyID(name), &terms); err != nil {
 			return nil, nil, err
 		}
-		warnings = uncertifiedChange(v, v.Issuer(lifecycle.KeyID(name)), &terms)
 		return &command.SetIssuer{Issuer: lifecycle.KeyID(name), Terms: terms}, nil, nil
-	})
-	r.Warnings = append(r.Warnings, warnings...)
-	return r, err
-}
-
-// uncertifiedChange warns that new limits do not apply to the CA certificates that an issuer has.
-func uncertifiedChange(v *state.View, is *lifecycle.Issuer, next *lifecycle.IssuerTerms) []string {
-	if is == nil || is.Kind == lifecycle.RootIssuer || len(v.CACerts(is.Name)) == 0 || len(pki.ScopeOfTerms(&is.IssuerTerms).Changes(pki.ScopeOfTerms(next))) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("the new limits of %s take effect with its next CA certificate: %s", is.Name, hint.Recertify(v, is))}
+	}, func(review limitchange.Review) []string { return review.Set(ctx, lifecycle.KeyID(name), &terms) })
 }
 
 // ImportCACert imports the CA certificate of an instance of an external issuer, and those
@@ -169,7 +163,8 @@ func uncertifiedChange(v *state.View, is *lifecycle.Issuer, next *lifecycle.Issu
 // differences from the certificate request.
 func (s *Service) ImportCACert(ctx context.Context, req Request, name string, ders [][]byte) (Result, error) {
 	var warnings []string
-	r, err := s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
+	var replaced *calimits.Import
+	r, err := s.changeIssuer(ctx, req, name, func(v *state.View) (command.Body, []command.RowRef, error) {
 		is, err := FindIssuer(v, name)
 		if err != nil {
 			return nil, nil, err
@@ -204,13 +199,16 @@ func (s *Service) ImportCACert(ctx context.Context, req Request, name string, de
 			warnings = append(warnings, fmt.Sprintf("the root is not among the certificates: they end below %s", above[n-1].Issuer))
 		}
 		warnings = slices.Concat(warnings, pinWarnings(v, is.Name, cert), pki.PolicyWarnings(append([]*x509.Certificate{cert}, above...)...))
+		if replaced, err = replacedChain(v, i.KID, append([]*x509.Certificate{cert}, above...)); err != nil {
+			return nil, nil, err
+		}
 		parent, err := signingCA(v, cert)
 		if len(above) == 0 && parent != nil && parent.KID != i.KID && v.Issuer(parent.Issuer).IsImported(parent.Version) {
 			body.Above = [][]byte{parent.DER} // Apply links the two by it
 		}
 		return body, []command.RowRef{state.RefIssuer(is)}, err
-	})
-	r.Warnings = warnings
+	}, func(review limitchange.Review) []string { return review.Import(ctx, replaced) })
+	r.Warnings = append(warnings, r.Warnings...)
 	return r, err
 }
 

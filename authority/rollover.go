@@ -7,7 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/internal/calimits"
+	"github.com/chancery-project/chancery/authority/internal/limitchange"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -18,7 +19,7 @@ import (
 // accept the certificates below name.
 func (s *Service) CrossSignRoot(ctx context.Context, req Request, name, by string) (Result, error) {
 	var warnings []string
-	r, err := s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.changeIssuer(ctx, req, name, func(v *state.View) (command.Body, []command.RowRef, error) {
 		root, err := FindIssuer(v, name)
 		if err != nil {
 			return nil, nil, err
@@ -49,8 +50,10 @@ func (s *Service) CrossSignRoot(ctx context.Context, req Request, name, by strin
 		}
 		warnings = unlinkedWarnings(v, root.Name, s.Now())
 		return c, nil, nil
+	}, func(review limitchange.Review) []string {
+		return review.CrossSign(ctx, lifecycle.KeyID(name), lifecycle.KeyID(by))
 	})
-	r.Warnings = warnings
+	r.Warnings = append(warnings, r.Warnings...)
 	return r, err
 }
 
@@ -157,7 +160,7 @@ func unlinkedWarnings(v *state.View, root lifecycle.KeyID, now lifecycle.Instant
 // so existing certificates, CRLs and OCSP responses are valid under both parents.
 func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent string) (Result, error) {
 	var warnings []string
-	r, err := s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.changeIssuer(ctx, req, name, func(v *state.View) (command.Body, []command.RowRef, error) {
 		is, err := FindIssuer(v, name)
 		if err != nil {
 			return nil, nil, err
@@ -176,7 +179,7 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 			}
 			return nil, nil, Refuse(state.Invalid, next, "%s has path length %d, but %s needs %d", parent, pathLen, name, is.PathLen+1)
 		}
-		if err := checkKeepsConstraints(v, is, ca.Issuer, s.Now()); err != nil {
+		if err := refuseLimits(limitchange.CheckMove(calimits.Graph{View: v, Now: s.Now()}, is, ca.Issuer)); err != nil {
 			return nil, nil, err
 		}
 		if is.Kind != lifecycle.RootIssuer && is.Parent != ca.Issuer {
@@ -186,60 +189,11 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 		}
 		warnings = moveWarnings(v, is, ca, s.Now())
 		return &command.MoveIssuer{Issuer: is.Name, Parent: ca.Issuer}, []command.RowRef{state.RefIssuer(is)}, nil
+	}, func(review limitchange.Review) []string {
+		return review.Move(ctx, lifecycle.KeyID(name), lifecycle.KeyID(parent))
 	})
-	r.Warnings = warnings
+	r.Warnings = append(warnings, r.Warnings...)
 	return r, err
-}
-
-// checkKeepsConstraints refuses a move that would drop a name constraint of the issuer's current
-// chains. Afterwards, only the issuer's settings and the chains of parent constrain it.
-func checkKeepsConstraints(v *state.View, is *lifecycle.Issuer, parent lifecycle.KeyID, now lifecycle.Instant) error {
-	if is.Kind == lifecycle.RootIssuer || is.Kind == lifecycle.IssuingIssuer && is.Parent == parent {
-		return nil // Apply rejects the first, and ignores the second
-	}
-	var former []*x509.Certificate
-	for _, ca := range v.CACerts(is.Name) {
-		// The active version counts even if its root is revoked, because the move makes it valid again.
-		if ca.Version != v.Key(is.Name).Active && !v.CATrusted(ca, now) {
-			continue
-		}
-		chain, err := parseChain(v, ca)
-		if err != nil {
-			return err
-		}
-		if is.Kind != lifecycle.ExternalIssuer {
-			chain = chain[1:] // its own constraints already follow its settings
-		}
-		former = append(former, chain...)
-	}
-	for _, ca := range v.CACerts(parent) {
-		if ca.Version != v.Key(parent).Active || !v.CATrusted(ca, now) {
-			continue
-		}
-		next, err := parseChain(v, ca)
-		if err != nil {
-			return err
-		}
-		for _, cert := range former {
-			if err := pki.CheckReissuable(cert, &is.Names, next); err != nil {
-				return Refuse(state.Invalid, fmt.Sprintf("give it the same constraints with chancery issuer set %s or chancery apply, or create a new issuer", is.Name),
-					"the CA certificate %q in the chain of %s %v, and moving it would drop that constraint", cert.Subject, is.Name, err)
-			}
-		}
-	}
-	return nil
-}
-
-// parseChain returns a CA certificate and all known ones above it, including those of external CAs.
-func parseChain(v *state.View, ca *lifecycle.CACert) (chain []*x509.Certificate, err error) {
-	for _, der := range state.ChainCertificates(v.CAChain(ca)) {
-		cert, err := pki.ParseCA(der)
-		if err != nil {
-			return nil, err
-		}
-		chain = append(chain, cert)
-	}
-	return chain, nil
 }
 
 // moveWarnings describes what verifiers need after an issuer has moved to parent.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/background"
+	"github.com/chancery-project/chancery/authority/internal/calimits"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -52,7 +53,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 			}
 			for _, i := range v.PublicKeys(ver) {
 				have := v.CACert(is.Name, ver.Number, i.Node)
-				if i.Condition != lifecycle.Ready || !due(v, have, now) && !rootTooShort(v, is, have) {
+				if i.Condition != lifecycle.Ready || !due(v, have, now) && !calimits.RootTooShort(v, is, have) {
 					continue
 				}
 				if ver.Withdrawn && have != nil && hasDistrustedAncestor(v, have) && !hasTrustedDescendant(v, have, now) {
@@ -99,7 +100,7 @@ func due(v *state.View, have *lifecycle.CACert, now lifecycle.Instant) bool {
 	if have == nil {
 		return true
 	}
-	return have.Revocation == nil && (now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 || v.ParentCARevoked(have) || v.SignedByFormerParent(have))
+	return have.Revocation == nil && (now > calimits.RenewalAt(have) || v.ParentCARevoked(have) || v.SignedByFormerParent(have))
 }
 
 // hasDistrustedAncestor reports whether a CA above ca was revoked, or its root was withdrawn.
@@ -124,11 +125,6 @@ func hasTrustedDescendant(v *state.View, ca *lifecycle.CACert, now lifecycle.Ins
 		}
 	}
 	return false
-}
-
-// rootTooShort reports whether a root's ca_validity was raised after its certificate was signed.
-func rootTooShort(v *state.View, is *lifecycle.Issuer, have *lifecycle.CACert) bool {
-	return is.Kind == lifecycle.RootIssuer && have.Revocation == nil && have.NotAfter < have.NotBefore.Add(is.CAValidity) && v.Cluster().Format >= command.Format6
 }
 
 // canImprove reports whether parent can issue a better CA certificate than have. An imported

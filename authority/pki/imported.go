@@ -176,35 +176,6 @@ func (c *comparison) constraint(what string, permit, permitted, exclude, exclude
 	}
 }
 
-// CheckReissuable returns an error if a CA certificate with the constraints n, below the certificates
-// of chain, could permit a name that cert forbids.
-func CheckReissuable(cert *x509.Certificate, n *lifecycle.NameConstraints, chain []*x509.Certificate) error {
-	if slices.ContainsFunc(chain, cert.Equal) {
-		return nil
-	}
-	if !enforceableConstraints(cert) {
-		return errors.New("has name constraints of a kind that Chancery cannot write")
-	}
-	next := [][]constraintKind{constraintKinds(*n)}
-	for _, above := range chain {
-		next = append(next, constraintKinds(compose.NameConstraints(above)))
-	}
-	for i, kind := range constraintKinds(compose.NameConstraints(cert)) {
-		limited, excluded := len(kind.permitted) == 0, []string(nil)
-		for _, link := range next {
-			limited = limited || len(link[i].permitted) > 0 && each(link[i].permitted, kind.permitted, kind.covers)
-			excluded = append(excluded, link[i].excluded...)
-		}
-		if !limited {
-			return fmt.Errorf("permits only the %s %s", kind.name, strings.Join(kind.permitted, ", "))
-		}
-		if !each(kind.excluded, excluded, kind.covers) {
-			return fmt.Errorf("excludes the %s %s", kind.name, strings.Join(kind.excluded, ", "))
-		}
-	}
-	return nil
-}
-
 // constraintKind has the constraints for one kind of name.
 type constraintKind struct {
 	name                string
