@@ -72,6 +72,8 @@ type Change struct {
 	before any
 	reload func(context.Context, *client.Client, ...client.Option) (current any, revision uint64, err error)
 	send   func(ctx context.Context, c *client.Client, comment string, opts ...client.Option) (*wire.Operation, error)
+	// preview plans the part of a dependent change that is valid on its own, for its warnings. It may be nil.
+	preview func(context.Context, *client.Client, ...client.Option) (*wire.Operation, error)
 	// intent identifies the proposal of a request that has no comment field.
 	intent command.Body
 }
@@ -132,6 +134,18 @@ func (c *Change) DryRun(ctx context.Context, conn *client.Client, opts ...client
 	}
 	// An earlier change of the same object may not have been applied yet, so before is not compared.
 	return c.request(ctx, conn, "", len(c.after) == 0, append(opts, client.Plan()))
+}
+
+// PreviewWarnings returns the warnings that the cluster can already give about a change that DryRun skips.
+func (c *Change) PreviewWarnings(ctx context.Context, conn *client.Client) ([]string, error) {
+	if !c.dependent || c.Status != Planned || c.preview == nil {
+		return nil, nil
+	}
+	op, err := c.preview(ctx, conn, client.Plan())
+	if err != nil {
+		return nil, err
+	}
+	return op.Warnings, nil
 }
 
 // Send requests the change, unless its object differs from what the plan saw. Approvers see comment.

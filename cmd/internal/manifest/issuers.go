@@ -135,6 +135,10 @@ func (p *planner) updateTerms(name string, have issuerState, want Terms) {
 	c.send = func(ctx context.Context, conn *client.Client, _ string, opts ...client.Option) (*wire.Operation, error) {
 		return conn.SetIssuer(ctx, name, *want.request(have.Terms), opts...)
 	}
+	c.preview = func(ctx context.Context, conn *client.Client, opts ...client.Option) (*wire.Operation, error) {
+		all := want.request(have.Terms)
+		return conn.SetIssuer(ctx, name, wire.IssuerTerms{Names: all.Names, ExtendedUsage: all.ExtendedUsage, CAValidity: all.CAValidity}, opts...)
+	}
 	c.intent = &command.SetIssuer{Issuer: lifecycle.KeyID(name), Terms: want.stored()}
 	p.issuers[name], p.issuerChanges[name] = issuerState{have.Hierarchy, want, have.certified}, c
 }
@@ -204,9 +208,37 @@ func (p *planner) linkIssuers() {
 		}
 		if c != nil && c.Action == Create && is.Parent != "" {
 			p.linkCertifier(c, "parent", is.Parent)
+			p.linkLimits(is, c)
 		}
 		p.linkPathLen(name, is, c)
 		p.linkACME(name, is, c)
+	}
+}
+
+// linkLimits orders the creation of an issuer after changes to the limits of the issuers above it,
+// which decide whether it is valid. The cluster then cannot check it in advance, so this checks
+// the settings.
+func (p *planner) linkLimits(is issuerState, c *Change) {
+	var above pki.ChainLimits
+	for name := is.Parent; len(above) < lifecycle.MaxPathLen; name = p.issuers[name].Parent { // a file may contain a cycle
+		ancestor, ok := p.issuers[name]
+		if !ok {
+			break
+		}
+		above = append(above, pki.LimitsOfTerms(new(ancestor.stored())))
+		old, exists := p.state.issuers[name]
+		if exists && len(pki.ScopeOfTerms(new(old.stored())).Changes(pki.ScopeOfTerms(new(ancestor.stored())))) > 0 {
+			c.needs(p.issuerChanges[name])
+		}
+	}
+	if !c.dependent || len(above) == 0 {
+		return
+	}
+	terms := is.stored()
+	if violation := above.CheckCA(&terms); violation != nil && violation.Kind != pki.LimitPathLen { // linkPathLen reports that
+		p.plan.Warnf("%s: %s cannot certify it with these settings: %s. Change the file", c.Object(), is.Parent, violation.Reason)
+	} else if kinds := append(above, pki.LimitsOfTerms(&terms)).Contradictions(); len(kinds) > 0 {
+		p.plan.Warnf("%s: it can issue no certificate with %s, because the constraints above it permit none of its own. Change the file", c.Object(), strings.Join(kinds, " or "))
 	}
 }
 

@@ -55,6 +55,9 @@ func (r *run) dryRun() error {
 		if err != nil {
 			return fmt.Errorf("%s: %w; nothing was changed", r.plan.Locate(c), err)
 		}
+		if op == nil && r.s.Bool("plan") {
+			r.preview(c)
+		}
 		if op != nil && r.s.Bool("plan") {
 			r.addWarnings(c, op)
 			if op.NeedsApproval {
@@ -63,6 +66,15 @@ func (r *run) dryRun() error {
 		}
 	}
 	return nil
+}
+
+// preview adds the warnings about a change that the cluster cannot validate yet.
+func (r *run) preview(c *manifest.Change) {
+	warnings, err := c.PreviewWarnings(r.s.Ctx, r.s.Conn)
+	if err != nil {
+		warnings = []string{fmt.Sprintf("cannot check the effect of this change in advance: %v", err)}
+	}
+	r.addWarnings(c, &wire.Operation{Warnings: warnings})
 }
 
 func (r *run) addWarnings(c *manifest.Change, op *wire.Operation) {

@@ -113,8 +113,9 @@ func newCmdIssuerSet() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "change an issuer's CA certificate, CRL, OCSP or ACME settings",
 		Description: `
-			Existing certificates are not changed. To turn off a Boolean setting, add =false, as in
-			--shard-crl=false.`,
+			Existing certificates are not changed. New limits take effect with the issuer's next CA
+			certificate; --plan shows what they widen, and how many certificates they break. To turn
+			off a Boolean setting, add =false, as in --shard-crl=false.`,
 		Examples: []string{
 			"chancery issuer set corp --crl-every 12h --crl-valid 7d",
 			"chancery issuer set corp --acme server",

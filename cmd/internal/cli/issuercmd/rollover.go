@@ -24,9 +24,10 @@ func newCmdIssuerCrossSign() *cmdutil.Command {
 		Summary: "cross-sign a root with another root",
 		Description: `
 			NAME is the root to cross-sign. Certificates that are issued or renewed afterwards chain
-			to both roots, so verifiers can trust either root. If NAME has an intermediate CA, the
-			root that signs (--by) needs a path length of at least 2. To undo the cross-signing,
-			revoke the cross-certificate.`,
+			to both roots. Verifiers that trust only the signing root (--by) also enforce its name
+			constraints, purposes and expiry, so the command warns if that root is stricter. If NAME
+			has an intermediate CA, the signing root needs a path length of at least 2. To undo the
+			cross-signing, revoke the cross-certificate.`,
 		Examples: []string{"chancery issuer cross-sign corp-root --by corp-root2"},
 		Flags:    rolloverFlags(cmdutil.String("by", "sign the cross-certificate with `ISSUER`, another root CA")),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
@@ -48,6 +49,9 @@ func newCmdIssuerMove() *cmdutil.Command {
 			The CA keeps its keys and gets new CA certificates from the new parent. Existing
 			certificates stay valid. New and renewed certificates chain to the new parent. Before
 			you run this command, make sure that verifiers trust the new parent's root.
+
+			The move is refused if it would drop a name constraint or extended key usage that the CA
+			inherits: first set it on the CA itself. A stricter parent causes a warning.
 
 			You can move an imported intermediate if its parent was imported too. The cluster then
 			renews its CA certificate. To only reissue that certificate, pass the current parent.`,
