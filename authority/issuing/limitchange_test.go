@@ -1,6 +1,7 @@
 package issuing_test
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/x509"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/internal/limitchange"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -57,11 +59,11 @@ func (c *cluster) editedTerms(name string, edits ...termsEdit) lifecycle.IssuerT
 }
 
 // planAndDo returns the warnings of a change, which its plan must have too.
-func (c *cluster) planAndDo(caller string, change func(authority.Request) (authority.Result, error)) []string {
+func (c *cluster) planAndDo(change func(authority.Request) (authority.Result, error)) []string {
 	c.t.Helper()
-	req := c.as(caller)
+	req := c.as("ada")
 	req.DryRun = true
-	planned, done := must(change(req)), must(change(c.as(caller)))
+	planned, done := must(change(req)), must(change(c.as("ada")))
 	if !slices.Equal(planned.Warnings, done.Warnings) {
 		c.t.Errorf("the plan warns %q, but the result %q", planned.Warnings, done.Warnings)
 	}
@@ -69,20 +71,20 @@ func (c *cluster) planAndDo(caller string, change func(authority.Request) (autho
 	return done.Warnings
 }
 
-func (c *cluster) setWarnings(caller, name string, edits ...termsEdit) []string {
-	return c.planAndDo(caller, func(req authority.Request) (authority.Result, error) {
+func (c *cluster) setWarnings(name string, edits ...termsEdit) []string {
+	return c.planAndDo(func(req authority.Request) (authority.Result, error) {
 		return c.SetIssuer(c.t.Context(), req, name, c.editedTerms(name, edits...))
 	})
 }
 
 func (c *cluster) moveWarnings(name, parent string) []string {
-	return c.planAndDo("ada", func(req authority.Request) (authority.Result, error) {
+	return c.planAndDo(func(req authority.Request) (authority.Result, error) {
 		return c.MoveIssuer(c.t.Context(), req, name, parent)
 	})
 }
 
 func (c *cluster) crossWarnings(root, by string) []string {
-	return c.planAndDo("ada", func(req authority.Request) (authority.Result, error) {
+	return c.planAndDo(func(req authority.Request) (authority.Result, error) {
 		return c.CrossSignRoot(c.t.Context(), req, root, by)
 	})
 }
@@ -112,7 +114,7 @@ func TestMoveKeepsInheritedLimits(t *testing.T) {
 			if refusal, _ := errors.AsType[*authority.Refusal](err); refusal.Hint != "first run chancery issuer set web "+hint {
 				t.Errorf("hint = %q", refusal.Hint)
 			}
-			matchWarnings(t, c.setWarnings("ada", "web", limit), "take effect with its next CA certificate")
+			matchWarnings(t, c.setWarnings("web", limit), "take effect with its next CA certificate")
 			matchWarnings(t, c.moveWarnings("web", "top"), "chain to top")
 		})
 	}
@@ -123,7 +125,7 @@ func TestMoveReportsPendingWidening(t *testing.T) {
 	c.createEdited("top", "", editPathLen(2))
 	c.createEdited("other", "", editPathLen(2))
 	c.createEdited("web", "top", editDNS("corp.test"))
-	matchWarnings(t, c.setWarnings("ada", "web", editDNS(), editPathLen(1)), "take effect", "widens web: it will permit any DNS names.*path length 1")
+	matchWarnings(t, c.setWarnings("web", editDNS(), editPathLen(1)), "take effect", "widens web: it will permit any DNS names.*path length 1")
 	matchWarnings(t, c.moveWarnings("web", "other"), "chain to other", "widens web")
 }
 
@@ -194,9 +196,9 @@ func TestNarrowingOfCrossSigner(t *testing.T) {
 	c.createEdited("corp", "old")
 	c.createEdited("new", "", editPathLen(2))
 	c.issueHost("corp", "db.other.test")
-	matchWarnings(t, c.setWarnings("ada", "new", editDNS("corp.test")), "when it is re-signed")
+	matchWarnings(t, c.setWarnings("new", editDNS("corp.test")), "when it is re-signed")
 	matchWarnings(t, c.crossWarnings("old", "new"), "root new will reject 1 unexpired certificate once the chain of new has the limits")
-	matchWarnings(t, c.setWarnings("ada", "new", editDNS(), editPathLen(1)), "when it is re-signed", "root new will reject 1 .* path length 1")
+	matchWarnings(t, c.setWarnings("new", editDNS(), editPathLen(1)), "when it is re-signed", "root new will reject 1 .* path length 1")
 }
 
 func TestNarrowingOfRoot(t *testing.T) {
@@ -205,11 +207,11 @@ func TestNarrowingOfRoot(t *testing.T) {
 	c.createEdited("corp", "root")
 	inside, outside := c.issueHost("corp", "web.corp.test"), c.issueHost("corp", "db.other.test")
 	const count = "root root will reject 1 unexpired certificate once .* db.other.test"
-	matchWarnings(t, c.setWarnings("ada", "root", editDNS("corp.test")), "by itself after .* chancery issuer set root --validity 3651d$", count)
-	matchWarnings(t, c.setWarnings("ada", "root", func(t *lifecycle.IssuerTerms) { t.ShardCRL = true }))
+	matchWarnings(t, c.setWarnings("root", editDNS("corp.test")), "by itself after .* chancery issuer set root --validity 3651d$", count)
+	matchWarnings(t, c.setWarnings("root", func(t *lifecycle.IssuerTerms) { t.ShardCRL = true }))
 	c.verify(outside, "root", accepted)
 
-	matchWarnings(t, c.setWarnings("ada", "root", editValidity(3651)), "re-signs root root now.*corp.test", count)
+	matchWarnings(t, c.setWarnings("root", editValidity(3651)), "re-signs root root now.*corp.test", count)
 	c.verify(inside, "root", accepted)
 	roots := x509.NewCertPool()
 	roots.AddCert(must(x509.ParseCertificate(c.ca("root").DER)))
@@ -219,9 +221,9 @@ func TestNarrowingOfRoot(t *testing.T) {
 		t.Error("the re-signed root accepts the certificate that was counted")
 	}
 
-	matchWarnings(t, c.setWarnings("ada", "root", editValidity(4000)))
+	matchWarnings(t, c.setWarnings("root", editValidity(4000)))
 	// Only the certificates that this change breaks count.
-	matchWarnings(t, c.setWarnings("ada", "root", editDNS("db.corp.test")), "re-signed", "1 unexpired certificate .* web.corp.test")
+	matchWarnings(t, c.setWarnings("root", editDNS("db.corp.test")), "re-signed", "1 unexpired certificate .* web.corp.test")
 }
 
 func TestWideningNamesCAsBelow(t *testing.T) {
@@ -229,8 +231,9 @@ func TestWideningNamesCAsBelow(t *testing.T) {
 	c.createEdited("root", "", editDNS("corp.test"), editPurposes("serverAuth"))
 	c.createEdited("corp", "root")
 	c.createEdited("own", "root", editDNS("corp.test"), editPurposes("serverAuth"))
-	matchWarnings(t, c.setWarnings("ada", "root", editPurposes()), "re-signed", "widens root: it will permit any purpose.*below it: corp$")
-	matchWarnings(t, c.setWarnings("ada", "corp", editValidity(2000)))
+	matchWarnings(t, c.setWarnings("root", editPurposes()), "re-signed", "widens root: it will permit any purpose.*below it: corp$")
+	matchWarnings(t, c.setWarnings("root", editDNS()), "re-signed", "widens root: it will permit any DNS names", "keep the former name constraints.*: corp\\.")
+	matchWarnings(t, c.setWarnings("corp", editValidity(2000)))
 }
 
 func TestCreateBelowParentThatCannotCertify(t *testing.T) {
@@ -249,9 +252,9 @@ func TestCreateBelowParentThatCannotCertify(t *testing.T) {
 	matchWarnings(t, create("fits", editPurposes("serverAuth"), editDNS("a.corp.test")))
 	matchWarnings(t, create("disjoint", editDNS("other.test")), "disjoint can issue no certificate with DNS names")
 
-	c.setWarnings("ada", "mid", editPathLen(2))
+	c.setWarnings("mid", editPathLen(2))
 	matchWarnings(t, create("deep", editPathLen(1)), "until mid has its next CA certificate.*chancery key rotate mid")
-	c.setWarnings("ada", "root", editPurposes("clientAuth"))
+	c.setWarnings("root", editPurposes("clientAuth"))
 	matchWarnings(t, create("clients", editPurposes("clientAuth")), "until root has its next CA certificate.*chancery issuer set root --validity")
 	matchWarnings(t, create("servers", editPurposes("serverAuth")), "once root has its next CA certificate")
 }
@@ -262,7 +265,7 @@ func TestSetAndMoveBelowParentThatCannotCertify(t *testing.T) {
 	c.createEdited("any", "")
 	c.createEdited("web", "servers")
 	c.createEdited("clients", "any", editPurposes("clientAuth"))
-	matchWarnings(t, c.setWarnings("ada", "web", editPurposes("clientAuth")), "servers cannot certify web", "take effect")
+	matchWarnings(t, c.setWarnings("web", editPurposes("clientAuth")), "servers cannot certify web", "take effect")
 	matchWarnings(t, must(c.MoveIssuer(t.Context(), c.as("ada"), "clients", "servers")).Warnings, "chain to servers", "servers cannot certify clients")
 }
 
@@ -277,9 +280,9 @@ func TestImportWithOtherLimits(t *testing.T) {
 		warnings := must(c.ImportCACert(t.Context(), c.as("ada"), "corp", [][]byte{der, root.Cert.Raw})).Warnings
 		return slices.DeleteFunc(warnings, func(w string) bool { return strings.HasPrefix(w, "it ends at") })
 	}
-	matchWarnings(t, c.setWarnings("ada", "corp", editDNS("corp.test")), "chancery issuer csr corp", "1 unexpired certificate with the next CA certificate of corp,")
+	matchWarnings(t, c.setWarnings("corp", editDNS("corp.test")), "chancery issuer csr corp", "1 unexpired certificate with the next CA certificate of corp,")
 	matchWarnings(t, reimport("corp.test"), `root CN=Outside will reject 1 unexpired certificate with the imported chain`)
-	c.setWarnings("ada", "corp", editDNS())
+	c.setWarnings("corp", editDNS())
 	matchWarnings(t, reimport(), "widens corp")
 }
 
@@ -297,13 +300,39 @@ func TestCountSaysWhatItOmits(t *testing.T) {
 
 	review.MaxChecked = 1
 	matchWarnings(t, review.Set(t.Context(), "team-ca", &terms)[1:], "at least 1 ", "too many to check")
+
+	// A search would report that it was canceled.
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	matchWarnings(t, review.Set(canceled, "team-ca", &terms)[1:], "may reject .* too many to check")
+	matchWarnings(t, review.Set(canceled, "root", new(c.editedTerms("root", editPathLen(4))))[1:], "widens root")
+}
+
+func TestNarrowingWithUnstoredCertificates(t *testing.T) {
+	c := newCluster(t)
+	c.createEdited("root", "")
+	c.createEdited("corp", "root")
+	c.log.Must(t, &command.ReserveUnstored{Node: c.live().id, KID: c.ca("corp").KID, Until: c.Now().Add(lifecycle.Hour)})
+	matchWarnings(t, c.setWarnings("corp", editDNS("corp.test")), "take effect", "may reject .* store = false")
+}
+
+func TestMoveCannotKeepExclusionWithFlags(t *testing.T) {
+	c := newCluster(t)
+	c.createEdited("top", "", editPathLen(2))
+	c.createEdited("limited", "top", editPathLen(1), func(t *lifecycle.IssuerTerms) { t.Names.ExcludedDNS = []string{"db.test"} })
+	c.createEdited("web", "limited")
+	_, err := c.MoveIssuer(t.Context(), c.as("ada"), "web", "top")
+	wantError(t, err, "the excluded DNS names db.test")
+	if refusal, _ := errors.AsType[*authority.Refusal](err); !strings.Contains(refusal.Hint, "chancery apply") {
+		t.Errorf("hint = %q", refusal.Hint)
+	}
 }
 
 func TestNarrowingOfImportedCA(t *testing.T) {
 	c, root := newCluster(t), externalCA(t, nil, "Old root", nil)
 	c.importCA("old", root, nil)
 	c.importCA("sub", externalCA(t, root, "Team", nil), nil)
-	matchWarnings(t, c.setWarnings("ada", "old", editDNS("corp.test")), "is imported, and keeps its limits")
-	matchWarnings(t, c.setWarnings("ada", "sub", editPathLen(0)), "take effect")
-	matchWarnings(t, c.setWarnings("ada", "sub", editDNS("corp.test")), "take effect", "may reject .* issued before the import")
+	matchWarnings(t, c.setWarnings("old", editDNS("corp.test")), "is imported, and keeps its limits")
+	matchWarnings(t, c.setWarnings("sub", editPathLen(0)), "take effect")
+	matchWarnings(t, c.setWarnings("sub", editDNS("corp.test")), "take effect", "may reject .* issued before the import")
 }

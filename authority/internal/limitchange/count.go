@@ -18,6 +18,9 @@ import (
 // maxChecked limits a count, so that a CA with millions of certificates does not delay the response.
 const maxChecked = 20_000
 
+// minSearchCost is what a search counts towards maxChecked even if it finds nothing, because it reads the index.
+const minSearchCost = 50
+
 // A narrowing is a chain that rejects more after a change.
 type narrowing struct {
 	difference
@@ -38,6 +41,22 @@ func narrowings(all []difference, withExpiry bool) map[lifecycle.KeyID][]narrowi
 		}
 	}
 	return found
+}
+
+// largestFirst orders issuers by how many certificates they have signed. Every search reads the same
+// index, so a root with few certificates could otherwise use up maxChecked.
+func largestFirst(v *state.View, found map[lifecycle.KeyID][]narrowing) []lifecycle.KeyID {
+	issued := map[lifecycle.KeyID]uint64{}
+	for issuer := range found {
+		for _, row := range v.CACerts(issuer) {
+			if tally := v.CertTally(row.KID); tally != nil {
+				issued[issuer] += tally.Issued
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Keys(found), func(a, b lifecycle.KeyID) int {
+		return cmp.Or(cmp.Compare(issued[b], issued[a]), cmp.Compare(a, b))
+	})
 }
 
 // limitsLeaves reports whether the chain may reject a certificate that is neither long-lived nor a CA's.
@@ -107,7 +126,7 @@ func (c *counter) countIssuer(ctx context.Context, issuer lifecycle.KeyID, chain
 		}
 		q.Cursor = page.Next
 		if q.Cursor == "" {
-			c.checked += len(page.Certificates)
+			c.checked += max(len(page.Certificates), minSearchCost)
 		} else {
 			c.checked += state.MaxCertPage // even a short page has read that much of the index
 		}
@@ -191,7 +210,7 @@ func (r Review) breaks(ctx context.Context, all []difference, o outlook) (warnin
 	c := &counter{Review: r, losses: map[string]*loss{}}
 	found := narrowings(all, o.withExpiry)
 	var roots []string
-	for _, issuer := range slices.Sorted(maps.Keys(found)) {
+	for _, issuer := range largestFirst(r.View, found) {
 		c.countIssuer(ctx, issuer, found[issuer])
 		for _, n := range found[issuer] {
 			roots = append(roots, n.after.Root().Name())

@@ -207,8 +207,8 @@ func (r Review) fit(name, parent lifecycle.KeyID, terms *lifecycle.IssuerTerms) 
 		return unchecked(name, err)
 	}
 	if kinds := append(pki.ChainLimits{pki.LimitsOfTerms(terms)}, chains[0].Limits()...).Contradictions(); len(kinds) > 0 {
-		return []string{fmt.Sprintf("%s can issue no certificate with %s, because the constraints above it permit none of its own: compare them with chancery issuer show %s, and run chancery issuer set %[1]s",
-			name, strings.Join(kinds, " or "), parent)}
+		return []string{fmt.Sprintf("%s can issue no certificate with %s, because the constraints above it permit none of its own: change those with chancery issuer set %[1]s",
+			name, strings.Join(kinds, " or "))}
 	}
 	return nil
 }
