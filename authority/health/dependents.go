@@ -32,6 +32,7 @@ const (
 	anyChain searchFilter = iota
 	originalChainFails
 	chainHasFailed
+	outsideLimits
 )
 
 func (f searchFilter) matches(v *Validity, cert *lifecycle.Certificate) bool {
@@ -40,6 +41,8 @@ func (f searchFilter) matches(v *Validity, cert *lifecycle.Certificate) bool {
 		return v.originalDeadline(cert) != nil
 	case chainHasFailed:
 		return v.End(cert) <= max(v.cluster.Now, v.cluster.View.Clock())
+	case outsideLimits:
+		return v.CheckLimits(cert, nil).Deadline != nil
 	}
 	return true
 }

@@ -136,3 +136,39 @@ func (v *Validity) chainsOf(links []state.CALink) (chains []calimits.Chain, err 
 	}
 	return chains, err
 }
+
+// narrowedRoots reports the CAs with a live certificate that a re-signed root rejects, or a cross-signer
+// that has replaced the root. Each call searches one more page of a CA's certificates.
+func (p *problems) narrowedRoots() {
+	validity := NewValidity(p.View, p.Now)
+	for _, ca := range p.View.CACerts("") {
+		if p.Now > p.View.CertTally(ca.KID).LastNotAfter {
+			continue
+		}
+		changes := validity.rootChanges(ca)
+		if changes == "" {
+			continue
+		}
+		if cert, _ := p.Dependents.findUnrenewed(validity, searchID{ca.KID, outsideLimits}, changes, state.DefaultCertPage); cert != nil {
+			p.record(Problem{Code: codeCertificatesOutsideLimits, Key: ca.Issuer,
+				Message: fmt.Sprintf("verifiers with the current roots reject certificates of %s; for one of them, %s", caName(ca), validity.CheckLimits(cert, nil).Deadline),
+				Hint:    fmt.Sprintf("find the unverifiable ones with chancery cert list --issuer %s, then replace or revoke them, or widen the root", ca.Issuer)}, string(ca.Issuer), "")
+		}
+	}
+}
+
+// rootChanges identifies the re-signed and withdrawn roots above ca. It returns "" if there
+// is none: issuance has then checked every certificate against its root.
+func (v *Validity) rootChanges(ca *lifecycle.CACert) (changes string) {
+	for _, link := range v.DeliveredChain(ca, nil) {
+		withdrawn := v.cluster.withdrawal(link.CA) != nil
+		resigned := link.Kind == state.LinkFormer || len(link.CA.EarlierExpiries) > 0
+		if link.EndsAtRoot() && (resigned || withdrawn) {
+			changes += fmt.Sprintln(link.CA.KID, link.CA.BoundAt, withdrawn)
+			if cross, ok := v.cluster.View.CrossLink(link.CA); ok && withdrawn && cross.Signer != nil {
+				changes += fmt.Sprintln(cross.Signer.KID, cross.Signer.BoundAt, v.cluster.View.CertTally(ca.KID).IssuedIndex) // issuance only warns
+			}
+		}
+	}
+	return changes
+}

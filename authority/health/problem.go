@@ -124,9 +124,10 @@ const (
 	codeRegionHoldsKey    Code = "region_holds_key"
 	codeLeaderRegionEmpty Code = "leader_region_without_voter"
 
-	codeCertificatesLate    Code = "certificates_late"
-	codeCertificatesExpired Code = "certificates_expired"
-	codeRenewalsUnknown     Code = "renewals_unknown"
+	codeCertificatesLate          Code = "certificates_late"
+	codeCertificatesExpired       Code = "certificates_expired"
+	codeCertificatesOutsideLimits Code = "certificates_outside_limits"
+	codeRenewalsUnknown           Code = "renewals_unknown"
 
 	codeLeakedCertificateTrusted Code = "leaked_certificate_trusted"
 )

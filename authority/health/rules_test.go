@@ -359,6 +359,8 @@ var ruleCases = []ruleCase{
 	{"certificates_late", warns(certificates, "", "within three days (1): web.test"), stoppedReplica(145)},
 	{"certificates_late", nil, stoppedReplica(140)},
 	{"certificates_expired", warns(certificates, "", "may still be served (1): web.test"), stoppedReplica(168)},
+	{"certificates_outside_limits", warns(issuer, "corp", "which permit only other.test"), resignedRoot("other.test")},
+	{"certificates_outside_limits", nil, resignedRoot("corp.test")},
 	{"renewals_unknown", warns(certificates, "", "could not read the certificates"), unreadableCertificates},
 	{"profile_invalid", warns(certificates, "vpn", "chancery profile set vpn --file -"), setProfile(func(t *lifecycle.ProfileTerms) { t.Names = nil })},
 	{"profile_invalid", nil, setProfile(func(*lifecycle.ProfileTerms) {})},

@@ -297,3 +297,15 @@ func TestPredictedLimitsComeTrue(t *testing.T) {
 		}
 	}
 }
+
+func TestCrossSignerDecidesOnceRootIsWithdrawn(t *testing.T) {
+	c := newCluster(t)
+	c.createIssuer("old", "", lifecycle.Singleton, 1)
+	c.createWith("corp", "old", 0, withoutLimits)
+	c.createWith("new", "", 2, permitting("corp.test"))
+	c.crossSign("old", "new")
+	outside, inside := c.issueFor("corp", "db.other.test"), c.issueFor("corp", "web.corp.test")
+	c.withdraw("old")
+	c.checkLimits(outside, "permit only corp.test", "")
+	c.checkLimits(inside, "", "")
+}

@@ -1,0 +1,23 @@
+package health_test
+
+import (
+	"crypto/rand"
+	"crypto/x509"
+
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
+)
+
+// resignedRoot issues a certificate for web.corp.test, and then limits the root to a domain.
+func resignedRoot(domain string) func(*world) {
+	return func(w *world) {
+		w.pki.Issue(0, "web.corp.test")
+		root, template := w.pki.Root, *w.pki.Root.Cert
+		template.PermittedDNSDomains, template.NotAfter = []string{domain}, template.NotAfter.AddDate(1, 0, 0)
+		der, err := x509.CreateCertificate(rand.Reader, &template, &template, root.Key.Public(), root.Key)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		w.do(&command.BindCACert{Issuer: pkitest.RootName, Version: 1, Node: w.nodes[0], DER: der, Subject: template.Subject.CommonName})
+	}
+}
