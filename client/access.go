@@ -20,7 +20,8 @@ func (c *Client) Principal(ctx context.Context, name string, opts ...Option) (*w
 	return one[wire.Principal](ctx, c, wire.Path(wire.PathPrincipal, name), opts)
 }
 
-// AddPrincipal adds a principal. With Replace it changes an existing one.
+// AddPrincipal adds a principal. With Replace it changes an existing one. With Take and Compromised, it
+// removes credentials and reports them in one change.
 func (c *Client) AddPrincipal(ctx context.Context, p wire.AddPrincipal, opts ...Option) (*wire.Operation, error) {
 	return c.operate(ctx, wire.PathPrincipals, "", p, opts)
 }

@@ -376,6 +376,10 @@ var ruleCases = []ruleCase{
 	{"compromised_key_registered", warns(principals, "dana", "is rejected"), reportKey("dana")},
 	{"compromised_key_registered", critical(principals, "erin", "still works"), reportKey("erin")},
 	{"compromised_key_registered", nil, reportKey()},
+	{"compromise_pending", critical(principals, "dana", "still works: proposal p-000000000001 is waiting for approval"), proposeReport()},
+	{"compromise_pending", critical(principals, "dana", "is out of date"), proposeReport(&command.AddPrincipal{Replace: true,
+		Principal: command.PrincipalRecord{Name: "dana", Kind: lifecycle.Person, Certs: []string{stolenCert}}})},
+	{"compromise_pending", nil, proposeReport(&command.RevokePrincipal{Name: "dana"})},
 	{"jwt_rule_invalid", warns(principals, "job", `--jwt 'github repository_id=<ID> environment=ann'\''s'`), tokenRule("environment", "ann's")},
 	{"jwt_rule_invalid", nil, tokenRule("repository_id", "1")},
 
@@ -582,6 +586,27 @@ func reportKey(holders ...string) func(*world) {
 		for _, name := range holders {
 			w.do(&command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Person, Certs: []string{hash}}})
 		}
+	}
+}
+
+var stolenCert = strings.Repeat("5b", sha256.Size)
+
+// proposeReport proposes to remove and report an operator's certificate, and then applies more.
+func proposeReport(more ...command.Body) func(*world) {
+	return func(w *world) {
+		const key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILM+rvN+ot98qgEN796jTiQfZfG1KaT0PtFDJ/XFSqti"
+		dana := command.PrincipalRecord{Name: "dana", Kind: lifecycle.Person, Grants: []lifecycle.Grant{{Role: lifecycle.Operator, Keys: "*"}}, Certs: []string{stolenCert}}
+		w.do(&command.AddPrincipal{Principal: dana}, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "ann", Kind: lifecycle.Person,
+			SSHKeys: []string{key}, Grants: []lifecycle.Grant{{Role: lifecycle.Approver, Keys: "*"}}}})
+		w.set(func(s *lifecycle.Settings) {
+			for _, verb := range []lifecycle.ApprovalVerb{lifecycle.ApprovePrincipals, lifecycle.ApproveCluster} {
+				s.Approvals = append(s.Approvals, lifecycle.ApprovalRule{Verb: verb, Needs: 1, Approvers: []string{"ann"}})
+			}
+		})
+		dana.Certs = nil
+		removal := &command.AddPrincipal{Principal: dana, Replace: true, Compromised: []lifecycle.Source{lifecycle.ClientCertSource(stolenCert)}}
+		w.do(&command.OpenProposal{ID: "p-000000000001", Plan: command.PlanOf(removal), Reason: "stolen", ExpiresAt: w.View().Clock().Add(lifecycle.Day)})
+		w.do(more...)
 	}
 }
 

@@ -13,3 +13,7 @@ func TestApprovals(t *testing.T) {
 func TestBlockedProposals(t *testing.T) {
 	liveStories(t, "testdata/blocked", "--nodes", "1")
 }
+
+func TestApprovedReport(t *testing.T) {
+	liveStories(t, "testdata/approvedreport", "--nodes", "1")
+}

@@ -40,6 +40,7 @@ func approvable() []Body {
 			c.Kit = &lifecycle.Kit{RecoveryKeySHA256: hash, BackupRecipient: "age1a", EscrowKeySHA256: hash, RootKeySHA256: hash}
 			out = append(out, c)
 		case *AddPrincipal:
+			c.Compromised = []lifecycle.Source{"cert:0123456789abcdef", "ssh:SHA256:abc"}
 			c.Principal.Identities = []lifecycle.Identity{{IDP: "github", Claims: []lifecycle.Claim{{Name: "repository_id", Value: "1"}, {Name: "ref", Value: "refs/heads/main"}}},
 				{IDP: "spire", Claims: []lifecycle.Claim{{Name: "sub", Value: "spiffe://prod/web"}}}}
 			out = append(out, c)

@@ -60,21 +60,36 @@ func (x *tx) hasCredential(principal string, s lifecycle.Source) bool {
 // applyProposedReports reports the credentials that a principal has just lost, if an open proposal calls
 // them compromised. That proposal can no longer be executed, because the principal has changed.
 func (x *tx) applyProposedReports(principal string) {
+	var removed []lifecycle.Source
+	for _, report := range x.proposedReports(principal) {
+		if !report.Works && !slices.Contains(removed, report.Credential) {
+			removed = append(removed, report.Credential)
+		}
+	}
+	if len(removed) > 0 {
+		x.reportCredentials(principal, removed)
+	}
+}
+
+func (x *tx) proposedReports(principal string) (reports []PendingReport) {
 	if x.Cluster().Format < command.Format9 {
-		return
+		return nil
 	}
 	for _, p := range list[lifecycle.Proposal](x.freeze(), TableProposals, proposalWaits) {
-		if _, o := x.findOpenProposal(p.ID); p.Subject != principal || !o.OK() {
+		if p.Subject != principal || denial(x.principal(p.RequestedBy), permission.TokenEdit, "") != "" {
 			continue
 		}
-		if denial(x.principal(p.RequestedBy), permission.TokenEdit, "") != "" {
-			continue
-		}
-		removed := slices.DeleteFunc(x.unreported(p), func(s lifecycle.Source) bool { return x.hasCredential(principal, s) })
-		if len(removed) > 0 {
-			x.reportCredentials(principal, removed)
+		if _, o := x.findOpenProposal(p.ID); o.OK() {
+			reports = append(reports, x.pendingReportsOf(p)...)
 		}
 	}
+	return reports
+}
+
+// ProposedReports returns the reports that take effect with any removal of their credential: those in
+// the principal's open proposals, while the requester still has the permission.
+func (v *View) ProposedReports(principal string) []PendingReport {
+	return v.tx().proposedReports(principal)
 }
 
 // CompromisedIn returns the credentials that a proposal reports as compromised. They belong to its subject.
@@ -121,9 +136,13 @@ type PendingReport struct {
 }
 
 // PendingReportsOf returns the pending reports of one proposal, which may have ended.
-func (v *View) PendingReportsOf(p *lifecycle.Proposal) (reports []PendingReport) {
-	for _, s := range v.unreported(p) {
-		reports = append(reports, PendingReport{Proposal: p, Credential: s, Works: v.tx().hasCredential(p.Subject, s)})
+func (v *View) PendingReportsOf(p *lifecycle.Proposal) []PendingReport {
+	return v.tx().pendingReportsOf(p)
+}
+
+func (x *tx) pendingReportsOf(p *lifecycle.Proposal) (reports []PendingReport) {
+	for _, s := range x.unreported(p) {
+		reports = append(reports, PendingReport{Proposal: p, Credential: s, Works: x.hasCredential(p.Subject, s)})
 	}
 	return reports
 }
@@ -133,8 +152,9 @@ func (v *View) PendingReportsOf(p *lifecycle.Proposal) (reports []PendingReport)
 // stolen credential may be an approver's.
 func (v *View) PendingReports() (reports []PendingReport) {
 	newest := map[lifecycle.Source]PendingReport{}
+	x := v.tx()
 	add := func(p *lifecycle.Proposal) bool {
-		for _, report := range v.PendingReportsOf(p) {
+		for _, report := range x.pendingReportsOf(p) {
 			use := report.Credential.UsedBy(p.Subject)
 			other := newest[use].Proposal
 			if other == nil || other.Status.Ended() != p.Status.Ended() || other.OpenedIndex < p.OpenedIndex {

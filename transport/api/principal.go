@@ -202,7 +202,9 @@ func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, 
 		r, err = c.Service.AddPrincipal(c.r.Context(), req, rec, in.Replace)
 	}
 	next, _ := r.Change.(*command.AddPrincipal)
-	return c.revocation(requested{subject: in.Name, comment: in.Comment}, r, err, lostSources{before: before, sources: before.LimitToPrincipal(removedCredentials(before.Principal(in.Name), r.Change), in.Name),
+	removed := before.LimitToPrincipal(removedCredentials(before.Principal(in.Name), r.Change), in.Name)
+	r.Warnings = append(r.Warnings, proposedReportWarnings(before, in.Name, removed)...)
+	return c.revocation(requested{subject: in.Name, comment: in.Comment}, r, err, lostSources{before: before, sources: removed,
 		ssoOnly:  next != nil && next.Principal.SSOOnly,
 		escalate: "chancery principal ungrant " + in.Name + " --compromised, with its --ssh-key, --cert-of or --jwt"})
 }
@@ -227,6 +229,7 @@ func (c *call) revokePrincipal(req authority.Request, _ *nothing) (any, error) {
 	}
 	lost := lostSources{before: c.Service.View(), sources: []lifecycle.Source{lifecycle.FromPrincipal.Of(c.name())}, escalate: "chancery principal revoke " + c.name() + " --compromised"}
 	r, err := c.Service.RevokePrincipal(c.r.Context(), req, c.name())
+	r.Warnings = append(r.Warnings, proposedReportWarnings(lost.before, c.name(), lost.sources)...)
 	return c.revocation(requested{subject: c.name()}, r, err, lost)
 }
 

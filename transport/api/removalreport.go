@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
@@ -44,6 +45,17 @@ func pendingReportWarnings(v *state.View, p *lifecycle.Proposal) (warnings []str
 	}
 	if len(warnings) == 0 && !p.Status.Ended() && len(state.CompromisedIn(p)) > 0 {
 		return []string{fmt.Sprintf("another change has removed and reported the compromised credentials in proposal %s", p.ID)}
+	}
+	return warnings
+}
+
+// proposedReportWarnings says which credentials a routine change reports, because a proposal asks for that.
+func proposedReportWarnings(before *state.View, principal string, lost []lifecycle.Source) (warnings []string) {
+	for _, report := range before.ProposedReports(principal) {
+		if slices.Contains(lost, report.Credential.UsedBy(principal)) || slices.Contains(lost, lifecycle.FromPrincipal.Of(principal)) {
+			warnings = append(warnings, fmt.Sprintf("proposal %s calls %s compromised, so this change reports it too, and ends what was derived from it",
+				report.Proposal.ID, report.Credential))
+		}
 	}
 	return warnings
 }

@@ -62,6 +62,10 @@ func ungrantCompromised(s *cmdutil.Session, routine wire.AddPrincipal) error {
 	request := routine
 	request.Compromised = true
 	op, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).AddPrincipal, request), append(operation.WaitOptions(s, wire.Fenced), client.Patience(cmdutil.LeaderTimeout))...)
+	if wire.CodeOf(err) == wire.Invalid && (len(routine.Roles) > 0 || routine.SSOOnly) {
+		s.Sentence = "Reported the credentials of {name}"
+		s.Warn([]string{fmt.Sprintf("%[1]s lacks one of these roles or credentials, so this command changes no role: check chancery principal show %[1]s", routine.Name)})
+	}
 	if needsTwoRequests(err) {
 		return removeThenRevoke(s, cmdutil.WithArg((*client.Client).AddPrincipal, routine), wire.Invalid, append(credentials, lifecycle.FromUnrecorded.Of(routine.Name)))
 	}
@@ -125,8 +129,11 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 	case removed.Status != wire.PendingApproval:
 		committed = true // report the compromise before any wait, which can time out or be interrupted
 	default:
+		warnings := routineProposalWarnings(s.Arg(0))
+		s.Warn(warnings)
+		removed.Warnings = append(removed.Warnings, warnings...) // for the error object of -o json
 		if err := awaitRemoval(); err != nil {
-			return withUnreportedWarning(s, err)
+			return err
 		}
 	}
 	c, err := s.Client()
@@ -168,17 +175,13 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 	return operation.Finish(s, op, nil, wire.Fenced)
 }
 
-// withUnreportedWarning warns that a routine removal is waiting for approval, or was not approved.
-func withUnreportedWarning(s *cmdutil.Session, err error) error {
-	warnings := []string{
-		fmt.Sprintf("the credential still works; to end all access of %[1]s at once and permanently, run chancery principal revoke %[1]s --compromised", s.Arg(0)),
-		"the proposal does not report the compromise: when the removal is complete, run this command again to revoke what was derived from the credential",
+// routineProposalWarnings are for a removal that waits for approval without its report.
+func routineProposalWarnings(principal string) []string {
+	return []string{
+		fmt.Sprintf("the credential still works; to end all access of %[1]s at once and permanently, run chancery principal revoke %[1]s --compromised", principal),
+		"the proposal does not report the compromise, which takes state format 9 and an admin of all keys: " +
+			"unless this command waits for the approval, run this command again afterwards to revoke what was derived from the credential",
 	}
-	s.Warn(warnings)
-	if op := cmdutil.DescribeError(err).Operation; op != nil {
-		op.Warnings = cmdutil.MergeWarnings(op.Warnings, warnings)
-	}
-	return err
 }
 
 // finishPartial waits for the fence of a partial revocation, prints it, and returns what remains as an error.

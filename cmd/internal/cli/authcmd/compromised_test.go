@@ -39,3 +39,30 @@ func TestPartialRevocationWaitsForFence(t *testing.T) {
 		}
 	}
 }
+
+func TestUngrantCompromisedFallsBackWithWarning(t *testing.T) {
+	for _, refusal := range []*wire.Error{
+		wire.Errorf(wire.FormatTooLow, "the cluster is at format 8"),
+		wire.Errorf(wire.Malformed, `unknown field "compromised"`),
+		wire.Errorf(wire.Denied, "the caller is a team lead"),
+	} {
+		for _, format := range []string{"table", "json"} {
+			got := clitest.Run(t, func(w http.ResponseWriter, r *http.Request) {
+				var request wire.AddPrincipal
+				if err := json.NewDecoder(r.Body).Decode(&request); err != nil || r.URL.Path != wire.PathPrincipals {
+					t.Errorf("%s: %v", r.URL.Path, err)
+				}
+				if request.Compromised {
+					w.WriteHeader(refusal.HTTPStatus())
+					clitest.Respond(w, refusal)
+					return
+				}
+				clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Verb: "principal add", Status: wire.PendingApproval, Proposal: "p-81c0ffee0001", Needs: 1})
+			}, "principal ungrant dana --compromised --cert-of "+strings.Repeat("5b", 32)+" -o "+format)
+			out := got.Stdout + got.Stderr
+			if got.Code != cmdutil.ExitPending || !strings.Contains(out, "still works") || !strings.Contains(out, "does not report the compromise") {
+				t.Errorf("%s, %s: %+v", refusal.Code, format, got)
+			}
+		}
+	}
+}

@@ -58,9 +58,13 @@ func newCmdPrincipalGrant() *cmdutil.Command {
 
 func newCmdPrincipalUngrant() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "ungrant",
-		Args:     "NAME",
-		Summary:  "remove roles, credentials or certificate names from a principal",
+		Name:    "ungrant",
+		Args:    "NAME",
+		Summary: "remove roles, credentials or certificate names from a principal",
+		Description: `
+			If a credential was stolen, add --compromised. If the removal needs approval, one approval
+			removes the credential and reports it, and the credential works until then. To end the access
+			at once, run 'chancery principal revoke NAME --compromised'.`,
 		Examples: []string{"chancery principal ungrant carol --role operator", "chancery principal ungrant carol --ssh-key stolen.pub --compromised"},
 		Flags:    append(grantFlags("remove"), compromisedFlag(), cmdutil.Bool("sso-only", "allow credentials other than single sign-on again")),
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
