@@ -100,6 +100,22 @@ func TestApprovalRemovesAndReports(t *testing.T) {
 	f.no(state.KeyCompromised, f.opening(2, again))
 }
 
+func TestApprovedReportSurvivesRestore(t *testing.T) {
+	lost, restored := newTheft(t), newTheft(t)
+	for _, f := range []*theft{lost, restored} {
+		f.proposeReport(1)
+		f.createToken()
+	}
+	lost.approvedBy(1, "alice", "bob")
+	lost.ok(lost.execution(1, lost.removal(lost.credential)))
+
+	restored.reapplyAllFrom(lost.fixture)
+	v := restored.l.View()
+	if !restored.reported() || len(v.Principal("dana").Certs) > 0 || v.Token("token-of-thief").RevokedAt == 0 || len(v.PendingReports()) > 0 {
+		t.Errorf("reported: %t; principal: %+v; pending: %+v", restored.reported(), v.Principal("dana"), v.PendingReports())
+	}
+}
+
 func TestReportCoversOnlyRemovedCredentials(t *testing.T) {
 	f := newTheft(t)
 	kept := withCertificate("dana", lifecycle.Admin, "*")
