@@ -82,6 +82,10 @@ type SentReminder struct {
 
 // Wants reports whether the webhook receives events of this kind.
 func (w *Webhook) Wants(kind string) bool {
+	// People who follow a key's revocations must also learn of the compromise of one node's key pair.
+	if w.Format == WebhookSlack && kind == "instance.compromised" && slices.Contains(w.Kinds, "key.revoked") {
+		return true
+	}
 	isRoutine := strings.HasPrefix(kind, "testcert.")
 	return slices.ContainsFunc(w.Kinds, func(k string) bool {
 		return (k == EveryKind && !isRoutine) || k == kind || strings.HasPrefix(kind, k+".")
