@@ -78,16 +78,19 @@ func (found *keyPairFindings) add(c Cluster, reports state.KeyReports, i *lifecy
 		f.Hint = "only if its private key has leaked: " + f.Hint
 		found.notices = append(found.notices, f)
 	case ca != nil && c.View.HasValidChain(ca, c.Now): // see reportedCompromise
-	case ca != nil: // verifiers already reject what it signs
-		f.Message = fmt.Sprintf("the CA certificate %s of %s was revoked as compromised, but the key's own status and history do not show that", report.Serial, name)
-		found.notices = append(found.notices, f)
 	default:
-		f.Message = fmt.Sprintf("the certificate %s of %s was revoked as compromised, but the key is not revoked", report.Serial, name)
+		f.Message = fmt.Sprintf("the certificate %s of %s was revoked for %s, but the key is not revoked", report.Serial, name, report.Reason)
 		f.Critical = StillSigns(c.View, i)
 		if f.Critical {
 			f.Message += " and still signs"
 		}
-		found.problems = append(found.problems, f)
+		// Verifiers already reject such a CA. For another key, cACompromise may be about its issuer only.
+		harmless := ca != nil || report.Reason == lifecycle.CACompromise
+		if replaced := c.View.Key(i.Key).Active != i.Version; replaced && harmless {
+			found.notices = append(found.notices, f)
+		} else {
+			found.problems = append(found.problems, f)
+		}
 	}
 }
 

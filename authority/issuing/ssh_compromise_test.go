@@ -1,11 +1,14 @@
 package issuing
 
 import (
+	"crypto/x509"
+	"slices"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -154,5 +157,33 @@ func TestSignerIsNotToldToRevokeOthersCertificates(t *testing.T) {
 	got, err := service.DescribeRevoked(f.ledger.View(), []lifecycle.Serial{copied.Serial})
 	if err != nil || len(got) != 1 || len(got[0].StillValid) != 0 {
 		t.Errorf("got %+v, %v; want one certificate and none left to revoke", got, err)
+	}
+}
+
+func TestSSHCertificateForKeyOfClusterOnlyWarns(t *testing.T) {
+	f := buildSSHTenants(t, command.MaxFormat)
+	pair := f.ledger.View().Instances("hosts", 1)[0]
+	public, err := x509.ParsePKIXPublicKey(pair.SPKI)
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, err := ssh.NewPublicKey(public)
+	if err != nil {
+		t.Fatal(err)
+	}
+	items := []command.RevokeItem{{Serial: f.mustSignSSH("alice", "people", key).Serial, Reason: lifecycle.KeyCompromise}}
+	service := authority.New(authority.Config{Ledger: f.ledger, Audit: f.journal, Clock: f.ledger.Clock().Now})
+	for _, principal := range []string{"alice", ledgertest.Admin} {
+		req := authority.Request{Caller: authority.Caller{Principal: principal}, RequestID: newID(f)}
+		r, err := service.RevokeCertificatesWith(ctx, req, "people", items, authority.RevokeOptions{Keys: true})
+		if err != nil || len(r.Warnings) != 1 || f.ledger.View().UnrevokedKeyPair(pair.KID) == nil {
+			t.Fatalf("%s got %+v, %v; want a warning and an unrevoked key", principal, r, err)
+		}
+		h := health.Cluster{View: f.ledger.View(), Now: f.ledger.View().Clock()}
+		status := health.Status{Cluster: h, Keys: h.ScanKeys(), Dependents: new(health.Dependents)}
+		isReport := func(f health.Finding) bool { return f.Code == "key_reported_compromised" && f.Subject == "hosts" }
+		if slices.ContainsFunc(status.Findings(), isReport) || !slices.ContainsFunc(status.Notices(), isReport) {
+			t.Errorf("after the report of %s, want only a notice; got the notices %+v", principal, status.Notices())
+		}
 	}
 }

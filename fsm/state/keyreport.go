@@ -35,6 +35,7 @@ func (r rows) UnrevokedKeyPair(kid string) *lifecycle.Instance {
 // A KeyReport says how the public key of one of the cluster's key pairs was reported as compromised.
 type KeyReport struct {
 	Serial lifecycle.RawSerial // of the revoked certificate; "" if that is unknown, or a credential was reported
+	Reason lifecycle.Reason    // set with Serial
 
 	// Own is set if the certificate is the key pair's own CA, code or timestamp certificate. Any other
 	// report proves nothing, because anyone can get a public key certified.
@@ -87,7 +88,7 @@ func (k KeyReports) Of(i *lifecycle.Instance, sshHash []byte) (*KeyReport, error
 				if c == nil || c.Revocation == nil || !c.Revocation.Reason.IsCompromise() {
 					continue
 				}
-				report = &KeyReport{Serial: lifecycle.NewRawSerial(serial[:]), Own: c.Instance == i.KID}
+				report = &KeyReport{Serial: lifecycle.NewRawSerial(serial[:]), Reason: c.Revocation.Reason, Own: c.Instance == i.KID}
 				if report.Own {
 					return nil
 				}
@@ -110,7 +111,7 @@ func (v *View) ownCAReport(kid string) (*KeyReport, error) {
 	links, err := v.CALinks(ca)
 	for _, link := range links {
 		if r := link.Own().Revocation; link.Kind != LinkUnused && r != nil && r.Reason.IsCompromise() {
-			return &KeyReport{Serial: link.Own().ID.Serial, Own: true}, nil
+			return &KeyReport{Serial: link.Own().ID.Serial, Reason: r.Reason, Own: true}, nil
 		}
 	}
 	return nil, err

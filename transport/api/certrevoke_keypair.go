@@ -55,14 +55,15 @@ func addRevokedKeyPair(op *wire.Operation, v *state.View, pair wire.RevokedKeyPa
 	}
 	what := fmt.Sprintf("version %d of the key %s", pair.Version, pair.Key)
 	if pair.Node != "" {
-		what += " on " + pair.Node
+		what = pair.Node + "'s key pair of " + what
 	}
 	warning := fmt.Sprintf("this %s %s, because its own certificate is compromised", verb, what)
-	switch key := v.Key(lifecycle.KeyID(pair.Key)); key.Active {
-	case 0:
+	switch key := v.Key(lifecycle.KeyID(pair.Key)); {
+	case key.Active != 0 && key.Active != pair.Version:
+	case len(v.Holders(key.ID, key.Active)) == 0:
 		warning += "; to sign again: " + health.RevocationHint(v, key.ID, op.Reason)
-	case pair.Version:
-		warning += "; other nodes have their own key pairs, and to sign on this one again: " + health.SuccessorHint(v, key.ID)
+	default:
+		warning += "; other nodes keep signing with their own key pairs. To replace it: " + health.SuccessorHint(v, key.ID)
 	}
 	op.Warnings = append(op.Warnings, warning)
 }
