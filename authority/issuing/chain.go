@@ -12,9 +12,10 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// preparedCA is a parsed CA certificate, valid for one list of rows and one list of links.
+// preparedCA is a parsed CA certificate, valid for one set of chains and one list of links.
 type preparedCA struct {
 	rows   []*lifecycle.CACert // its chain, followed by the root that cross-signs it, if any
+	cross  []byte              // the cross-certificate
 	links  pki.Links
 	chains []calimits.Chain
 	ca     *pki.CA // drafts by the direct chain
@@ -37,12 +38,14 @@ func (s *Service) prepareCA(v *state.View, row *lifecycle.CACert) (*pki.CA, erro
 // prepare parses the chains of a CA certificate, unless they are cached.
 func (s *Service) prepare(v *state.View, row *lifecycle.CACert) (*preparedCA, error) {
 	links, rows := s.links(row), Chain(v, row)
-	if cross := rows[len(rows)-1].Cross; cross != nil {
-		rows = append(rows, v.CACertByKID(cross.IssuerKID))
+	cross := state.ChainCrossCertificate(rows)
+	if cross != nil {
+		link, _ := v.CrossLink(rows[len(rows)-1]) // it has one
+		rows = append(rows, link.Signer)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.cas[row.KID]; p != nil && slices.EqualFunc(p.rows, rows, sameCertificates) && p.links.Equal(links) {
+	if p := s.cas[row.KID]; p != nil && slices.EqualFunc(p.rows, rows, sameCertificates) && bytes.Equal(p.cross, cross) && p.links.Equal(links) {
 		return p, nil
 	}
 	k, err := authority.FindKey(v, string(row.Issuer))
@@ -59,20 +62,16 @@ func (s *Service) prepare(v *state.View, row *lifecycle.CACert) (*preparedCA, er
 		return nil, err
 	}
 	for kid, p := range s.cas { // rows that were replaced or dropped are not asked for again
-		if now := v.CACertByKID(kid); now == nil || !bytes.Equal(now.DER, p.rows[0].DER) {
+		if now := v.CACertByKID(kid); now == nil || !sameCertificates(now, p.rows[0]) {
 			delete(s.cas, kid)
 		}
 	}
-	s.cas[row.KID] = &preparedCA{rows, links, chains, ca}
+	s.cas[row.KID] = &preparedCA{rows, cross, links, chains, ca}
 	return s.cas[row.KID], nil
 }
 
 func sameCertificates(a, b *lifecycle.CACert) bool {
-	if a == b {
-		return true
-	}
-	sameCross := a.Cross == b.Cross || (a.Cross != nil && b.Cross != nil && a.Cross.Serial == b.Cross.Serial)
-	return sameCross && bytes.Equal(a.DER, b.DER) && slices.EqualFunc(a.Above, b.Above, bytes.Equal)
+	return a == b || bytes.Equal(a.DER, b.DER) && slices.EqualFunc(a.Above, b.Above, bytes.Equal)
 }
 
 // links returns the addresses that certificates of an instance name. Every node serves
