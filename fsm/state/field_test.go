@@ -247,7 +247,7 @@ var fieldTable = []struct {
 	{lifecycle.ImportedCRL{}, omittedCRLEntry, "SHA256 Number ThisUpdate Entries"},
 	{lifecycle.CRLEntry{}, omittedCRLEntry, "Serial At Reason InvalidityAt"},
 	{command.ImportCertificates{}, derivedField, "Issuer CRLSHA256 Certificates"},
-	{command.RevokeCertificates{}, onlyNarrows, "Items Untracked"},
+	{command.RevokeCertificates{}, onlyNarrows, "Items Untracked Keys"},
 	{command.RevokeItem{}, onlyNarrows, "Serial Reason InvalidityAt Scope"},
 	{command.RevokeItem{}, falseRecord, "Comment"},
 	{command.UntrackedItem{}, onlyNarrows, "ID Reason At InvalidityAt NotAfter SPKIHash Scope Requester SSHKey SSHKeyID Person"},
