@@ -31,10 +31,7 @@ func (v *Validity) CheckLimits(cert *lifecycle.Certificate, der []byte) LimitChe
 		return LimitCheck{}
 	}
 	current, errCurrent := v.chainsOf(v.oneChain(ca, v.currentLink))
-	delivered, errDelivered := current, error(nil)
-	if !followsCurrentChain(cert) {
-		delivered, errDelivered = v.chainsOf(v.oneChain(ca, func(ca *lifecycle.CACert) []state.CALink { return v.deliveredLinks(ca, cert) }))
-	}
+	delivered, errDelivered := v.DeliveredLimits(ca, cert)
 	if err := cmp.Or(errCurrent, errDelivered); err != nil {
 		return LimitCheck{Warning: fmt.Sprintf("the limits of the CAs above it are unknown: run chancery issuer show %s", ca.Issuer)}
 	}
@@ -63,6 +60,15 @@ func (v *Validity) CheckLimits(cert *lifecycle.Certificate, der []byte) LimitChe
 		return LimitCheck{}
 	}
 	return LimitCheck{Warning: fmt.Sprintf("%s. To see the chain, run chancery issuer show %s", strings.Join(warnings, "; "), ca.Issuer)}
+}
+
+// DeliveredLimits returns the chain that came with a certificate of ca, and the one through the
+// cross-certificate of its root. Callers must not modify them.
+func (v *Validity) DeliveredLimits(ca *lifecycle.CACert, cert *lifecycle.Certificate) ([]calimits.Chain, error) {
+	if followsCurrentChain(cert) {
+		return v.chainsOf(v.oneChain(ca, v.currentLink))
+	}
+	return v.chainsOf(v.oneChain(ca, func(ca *lifecycle.CACert) []state.CALink { return v.deliveredLinks(ca, cert) }))
 }
 
 // rootWithdrawn returns when the root of a chain left the trust set, or nil if it has not.
@@ -162,7 +168,7 @@ func (p *problems) narrowedRoots() {
 func (v *Validity) rootChanges(ca *lifecycle.CACert) (changes string) {
 	for _, link := range v.DeliveredChain(ca, nil) {
 		withdrawn := v.cluster.withdrawal(link.CA) != nil
-		resigned := link.Kind == state.LinkFormer || len(link.CA.EarlierExpiries) > 0
+		resigned := link.Kind == state.LinkFormer || len(link.CA.EarlierExpiries) > 0 || v.certifiedAfterActivation(link.CA)
 		if link.EndsAtRoot() && (resigned || withdrawn) {
 			changes += fmt.Sprintln(link.CA.KID, link.CA.BoundAt, withdrawn)
 			if cross, ok := v.cluster.View.CrossLink(link.CA); ok && withdrawn && cross.Signer != nil {
@@ -171,4 +177,10 @@ func (v *Validity) rootChanges(ca *lifecycle.CACert) (changes string) {
 		}
 	}
 	return changes
+}
+
+// certifiedAfterActivation recognizes a root that was re-signed before format 8, which left no other trace.
+func (v *Validity) certifiedAfterActivation(ca *lifecycle.CACert) bool {
+	version := v.cluster.View.Version(ca.Issuer, ca.Version)
+	return ca.IsRoot() && version != nil && version.ActivatedAt != 0 && ca.BoundAt > version.ActivatedAt.Add(certificationGrace)
 }

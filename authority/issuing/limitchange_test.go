@@ -226,6 +226,17 @@ func TestNarrowingOfRoot(t *testing.T) {
 	matchWarnings(t, c.setWarnings("root", editDNS("db.corp.test")), "re-signed", "1 unexpired certificate .* web.corp.test")
 }
 
+func TestNarrowingOfFormerRoot(t *testing.T) {
+	c := newCluster(t)
+	c.createEdited("old", "")
+	c.createEdited("new", "")
+	c.createEdited("corp", "old")
+	c.issueHost("corp", "before.other.test")
+	c.moveWarnings("corp", "new")
+	c.issueHost("corp", "after.other.test")
+	matchWarnings(t, c.setWarnings("old", editDNS("corp.test")), "re-signed", "root old will reject 1 unexpired certificate .* before.other.test")
+}
+
 func TestWideningNamesCAsBelow(t *testing.T) {
 	c := newCluster(t)
 	c.createEdited("root", "", editDNS("corp.test"), editPurposes("serverAuth"))
@@ -333,6 +344,7 @@ func TestNarrowingOfImportedCA(t *testing.T) {
 	c.importCA("old", root, nil)
 	c.importCA("sub", externalCA(t, root, "Team", nil), nil)
 	matchWarnings(t, c.setWarnings("old", editDNS("corp.test")), "is imported, and keeps its limits")
+	matchWarnings(t, c.setWarnings("old", editDNS()), "is imported, and keeps its limits", "widens old from its next key rotation: it will permit any DNS names")
 	matchWarnings(t, c.setWarnings("sub", editPathLen(0)), "take effect")
 	matchWarnings(t, c.setWarnings("sub", editDNS("corp.test")), "take effect", "may reject .* issued before the import")
 }

@@ -59,12 +59,18 @@ func (g Graph) chainOfKey(row *lifecycle.CACert, changed []lifecycle.KeyID) ([]C
 		chain = append(chain, ca)
 	}
 	for i, ca := range chain {
-		if g.Terms[ca.Issuer] != nil || g.Parents[ca.Issuer] != "" {
+		if (g.Terms[ca.Issuer] != nil || g.Parents[ca.Issuer] != "") && !g.isImportedRoot(ca.Row) {
 			next, err := g.nextChain(ca.Issuer, chain[i:], changed)
 			return slices.Concat(chain[:i], next), err
 		}
 	}
 	return chain, nil
+}
+
+// isImportedRoot reports whether a key retains its certificate, while later keys of its issuer follow the settings.
+func (g Graph) isImportedRoot(row *lifecycle.CACert) bool {
+	is := g.View.Issuer(row.Issuer)
+	return is.Kind == lifecycle.RootIssuer && is.IsImported(row.Version)
 }
 
 func parse(der []byte, row *lifecycle.CACert) (CA, error) {

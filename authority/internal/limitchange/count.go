@@ -93,8 +93,9 @@ type loss struct {
 // A counter counts the certificates that a change breaks.
 type counter struct {
 	Review
-	losses  map[string]*loss // by the name of the root
-	checked int
+	resigned *resignedRoot    // nil unless the change concerns a root
+	losses   map[string]*loss // by the name of the root
+	checked  int
 
 	omitted []string // the kinds of certificates that are not counted
 	doubt   bool     // one of those may be rejected
@@ -110,7 +111,6 @@ func (c *counter) omit(mayBeRejected bool, format string, args ...any) {
 // countIssuer counts the unexpired, unrevoked certificates of one issuer.
 func (c *counter) countIssuer(ctx context.Context, issuer lifecycle.KeyID, chains []narrowing) {
 	q := state.CertQuery{Issuer: issuer, From: earliestAffected(chains, c.Now), States: []lifecycle.CertState{lifecycle.CertIssued}, Limit: state.MaxCertPage}
-	c.omitUnrecorded(issuer, chains)
 	for more := true; more; more = q.Cursor != "" {
 		if c.checked >= cmp.Or(c.MaxChecked, maxChecked) || ctx.Err() != nil {
 			c.omit(true, "beyond the first ones, because there are too many to check")
@@ -165,9 +165,17 @@ func (c *counter) countCertificate(cert *lifecycle.Certificate, chains []narrowi
 	if cert.Profile == lifecycle.ProfileOCSP || (cert.Profile == lifecycle.ProfileCA && !cert.CA) {
 		return
 	}
+	if c.resigned != nil {
+		delivered, err := c.resigned.narrowings(cert)
+		if err != nil {
+			c.omit(true, "whose chains cannot be read (%v)", err)
+		}
+		chains = slices.Concat(delivered, chains)
+	}
 	var claims *pki.Claims
+	var counted []string // roots
 	for _, n := range chains {
-		if n.row.KID != cert.IssuerKID {
+		if n.row.KID != cert.IssuerKID || slices.Contains(counted, n.after.Root().Name()) {
 			continue
 		}
 		if claims == nil {
@@ -182,6 +190,7 @@ func (c *counter) countCertificate(cert *lifecycle.Certificate, chains []narrowi
 			c.omit(true, "whose purposes are unknown")
 		default:
 			c.add(n.after.Root().Name(), cert, violation)
+			counted = append(counted, n.after.Root().Name())
 		}
 	}
 }
@@ -203,14 +212,31 @@ type outlook struct {
 	when       string // completes "will reject 3 certificates"
 	next       string // what the caller can do
 	withExpiry bool   // the change determines when the chains expire
+	resigned   *resignedRoot
 }
 
 // breaks warns about the certificates that only the new chains reject. It reads none unless a chain narrows.
 func (r Review) breaks(ctx context.Context, all []difference, o outlook) (warnings []string) {
-	c := &counter{Review: r, losses: map[string]*loss{}}
+	c := &counter{Review: r, resigned: o.resigned, losses: map[string]*loss{}}
 	found := narrowings(all, o.withExpiry)
+	var unaffected []lifecycle.KeyID // below the root, but their current chains do not narrow
+	if o.resigned != nil && found[o.resigned.name] != nil {
+		below := r.View.IssuersBelow(o.resigned.name)
+		for _, issuer := range o.resigned.issuersBelow() {
+			if found[issuer] != nil {
+				continue
+			}
+			found[issuer] = found[o.resigned.name] // an earlier chain loses at most what the root does
+			if slices.Contains(below, issuer) {
+				unaffected = append(unaffected, issuer)
+			}
+		}
+	}
 	var roots []string
 	for _, issuer := range largestFirst(r.View, found) {
+		if !slices.Contains(unaffected, issuer) {
+			c.omitUnrecorded(issuer, found[issuer])
+		}
 		c.countIssuer(ctx, issuer, found[issuer])
 		for _, n := range found[issuer] {
 			roots = append(roots, n.after.Root().Name())

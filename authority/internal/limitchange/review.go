@@ -69,6 +69,9 @@ func (r Review) Set(ctx context.Context, name lifecycle.KeyID, terms *lifecycle.
 		warnings = append(warnings, s.warning)
 	}
 	if s.when == "" {
+		if gains := gainsOfSettings(is, terms); len(gains) > 0 && is.Kind == lifecycle.RootIssuer && is.Imported != nil {
+			warnings = append(warnings, fmt.Sprintf("this change widens %s from its next key rotation: it will permit %s", is.Name, describe(gains)))
+		}
 		return warnings
 	}
 	before, after := r.graph(), r.graph()
@@ -77,17 +80,17 @@ func (r Review) Set(ctx context.Context, name lifecycle.KeyID, terms *lifecycle.
 	if err != nil {
 		return append(warnings, unchecked(is.Name, err)...)
 	}
-	if s.atOnce || settingsWiden(is, terms) {
+	if s.atOnce || len(gainsOfSettings(is, terms)) > 0 {
 		warnings = slices.Concat(warnings, r.widens(is.Name, all), r.widensLater(is.Name, all, after))
 	}
-	return slices.Concat(warnings, r.stranded(is.Name, all), r.breaks(ctx, all, outlook{when: s.when,
+	return slices.Concat(warnings, r.stranded(is.Name, all), r.breaks(ctx, all, outlook{when: s.when, resigned: r.resigning(is, terms),
 		next: fmt.Sprintf("Replace them, or restore the limits with chancery issuer set %s", is.Name)}))
 }
 
-// settingsWiden reports whether terms allow more than an issuer's settings. An external CA may have
+// gainsOfSettings lists what terms allow and an issuer's settings do not. An external CA may have
 // signed a narrower certificate than those, which alone makes no later change a widening.
-func settingsWiden(is *lifecycle.Issuer, terms *lifecycle.IssuerTerms) bool {
-	return len(pki.ChainLimits{pki.LimitsOfTerms(terms)}.WiderThan(pki.ChainLimits{pki.LimitsOfTerms(&is.IssuerTerms)})) > 0
+func gainsOfSettings(is *lifecycle.Issuer, terms *lifecycle.IssuerTerms) []pki.Widening {
+	return pki.ChainLimits{pki.LimitsOfTerms(terms)}.WiderThan(pki.ChainLimits{pki.LimitsOfTerms(&is.IssuerTerms)})
 }
 
 // Move reviews a move that CheckMove has accepted.
