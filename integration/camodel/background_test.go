@@ -1,7 +1,6 @@
 package camodel
 
 import (
-	"cmp"
 	"crypto/ecdsa"
 	"crypto/rand"
 	"fmt"
@@ -24,7 +23,7 @@ import (
 const maxRounds = 40
 
 // settle runs the background work until it changes nothing, and returns what then still fails.
-func (c *cluster) settle() (failing error) {
+func (c *cluster) settle() (failing []error) {
 	for range maxRounds {
 		c.pass(2 * time.Second) // more than the pause between two CRLs
 		before := c.log.View().Position()
@@ -37,25 +36,30 @@ func (c *cluster) settle() (failing error) {
 	return nil
 }
 
-func (c *cluster) round() error {
-	ctx, now := c.t.Context(), c.clock.At()
+// advanceKeys generates key pairs, and takes the next steps of rotations.
+func (c *cluster) advanceKeys() (errs []error) {
 	c.provision()
-	var errs []error
-	for _, step := range rotation.Plan(c.log.View(), now, func() lifecycle.CKAID { return ledgertest.CKAID(rand.Text()) }) {
+	for _, step := range rotation.Plan(c.log.View(), c.clock.At(), func() lifecycle.CKAID { return ledgertest.CKAID(rand.Text()) }) {
 		errs = append(errs, c.leader().propose(step.Body, step.Reads...))
 	}
+	return errs
+}
+
+func (c *cluster) round() []error {
+	ctx, now := c.t.Context(), c.clock.At()
+	errs := c.advanceKeys()
 	for _, body := range must(issuing.Due(c.log.View(), now, true)) {
 		errs = append(errs, c.leader().propose(body))
 	}
 	for _, n := range c.nodes {
 		for _, task := range issuing.Plan(c.log.View(), n.id, now) {
 			if err := n.issuing.Do(ctx, c.log.View(), task); err != nil {
-				errs = append(errs, fmt.Errorf("%s certificate of %s: %w", task.Kind, task.Issuer.Name, err))
+				errs = append(errs, &failedTask{task, n, err})
 			}
 		}
 		n.maker.RunDue(ctx)
 	}
-	return cmp.Or(errs...)
+	return filter(errs, func(err error) bool { return err != nil })
 }
 
 // provision stands in for the reconcilers of the key stores, whose RSA transport keys are too slow.

@@ -43,7 +43,12 @@ var otherKinds = map[string]string{
 // variants are the cases of operations that the fixed seeds must reach.
 var variants = strings.Fields(`singleton distributed shared escrow imported adopted same-subject mutual
 	import-root import-own-subordinate import-parent-later revoke-other-cert loaded
-	outside-root-expires outside-root-expires-without-kit chain-ends-first late-leaf accepts-revoked accepts-leaked`)
+	outside-root-expires outside-root-expires-without-kit chain-ends-first late-leaf accepts-revoked accepts-leaked
+	repeats-constraint widens move-with-inherited-limits renewal-forbidden status-warning uncertifiable
+	exact-count-for-set exact-count-for-move exact-count-for-cross-sign compromise-revokes-key`)
+
+// limitVerdicts must each be the cause of a refusal, of a warning about a cross-signer, and of a status.
+var limitVerdicts = []verdict{badName, badPurpose, tooLong}
 
 func checkCoverage(t *testing.T, done map[string]int) {
 	want := slices.Concat(modelledKinds, variants)
@@ -54,6 +59,9 @@ func checkCoverage(t *testing.T, done map[string]int) {
 		for _, how := range keyRevocations {
 			want = append(want, fmt.Sprint(scope, " ", how))
 		}
+	}
+	for _, v := range limitVerdicts {
+		want = append(want, "refused: "+string(v), "cross-signer: "+string(v), "status: "+string(v))
 	}
 	for _, name := range want {
 		if done[name] == 0 {

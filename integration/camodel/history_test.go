@@ -41,12 +41,45 @@ func pick[T any](w *world, what string, candidates ...T) T {
 
 func (w *world) oneIn(n uint64, what string) bool { return draw(w.seed, w.step.id, what)%n == 0 }
 
+func operationNamed(name string) *operation {
+	return operations[slices.IndexFunc(operations, func(op *operation) bool { return op.name == name })]
+}
+
+// A scenario is a seed, and whether its CAs have different limits and lifetimes.
+type scenario struct {
+	seed   int
+	varied bool
+}
+
+// scenarioOf keeps the CAs of some seeds alike, because fewer of their changes are refused.
+func scenarioOf(seed int) scenario { return scenario{seed, draw(seed, "varied")%4 != 0} }
+
+// history replaces the last steps of a varied history with changes of limits, anywhere after the opening.
+func (s scenario) history() []step {
+	history := historyOf(s.seed)
+	if !s.varied {
+		return history
+	}
+	id, opening := len(history), len(strings.Fields(openings[s.seed%len(openings)]))
+	history = history[:len(history)-4]
+	for n := range 2 {
+		var steps []step
+		for name := range strings.FieldsSeq(limitChanges[draw(s.seed, n, "change")%uint64(len(limitChanges))]) {
+			id++
+			steps = append(steps, step{id, operationNamed(name)})
+		}
+		// Early positions are likelier, because few CAs survive a whole history.
+		last := draw(s.seed, n, "last position") % uint64(len(history)-opening)
+		history = slices.Insert(history, opening+int(draw(s.seed, n, "position")%(last+1)), steps...)
+	}
+	return history
+}
+
 // historyOf builds a hierarchy, gives its CAs further certificates, and then does anything.
 func historyOf(seed int) (history []step) {
 	add := func(names string) {
 		for name := range strings.FieldsSeq(names) {
-			i := slices.IndexFunc(operations, func(op *operation) bool { return op.name == name })
-			history = append(history, step{len(history) + 1, operations[i]})
+			history = append(history, step{len(history) + 1, operationNamed(name)})
 		}
 	}
 	addRandom := func(n int, from []*operation) {
@@ -70,6 +103,8 @@ func historyOf(seed int) (history []step) {
 
 // A violation is a broken rule. It ends a history as a panic.
 type violation struct{ rule, detail string }
+
+func (v *violation) Error() string { return fmt.Sprintf("rule %s: %s", v.rule, v.detail) }
 
 func broken(rule, format string, args ...any) { panic(&violation{rule, fmt.Sprintf(format, args...)}) }
 
@@ -100,12 +135,12 @@ func (r result) String() string {
 }
 
 // play runs a history in a synctest bubble, where no timeout depends on the machine's speed.
-func play(t *testing.T, seed int, history []step) (r result) {
+func play(t *testing.T, s scenario, history []step) (r result) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, seed)
-		for _, s := range history {
-			r.history = append(r.history, s)
-			if r.violation = w.run(s); r.violation != nil {
+		w := newWorld(t, s.seed, s.varied)
+		for _, next := range history {
+			r.history = append(r.history, next)
+			if r.violation = w.run(next); r.violation != nil {
 				w.noteProblems()
 				break
 			}
@@ -163,11 +198,11 @@ func (w *world) noteProblems() {
 }
 
 // shrink removes steps for as long as the same rule breaks.
-func shrink(t *testing.T, seed int, r result) result {
+func shrink(t *testing.T, s scenario, r result) result {
 	for before := 0; before != len(r.history); {
 		before = len(r.history)
 		for i := before - 1; i >= 0; i = min(i, len(r.history)) - 1 {
-			shorter := play(t, seed, slices.Delete(slices.Clone(r.history), i, i+1))
+			shorter := play(t, s, slices.Delete(slices.Clone(r.history), i, i+1))
 			if shorter.violation != nil && shorter.violation.rule == r.violation.rule {
 				r = shorter
 			}

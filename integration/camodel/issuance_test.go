@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/hex"
 	"fmt"
 	"slices"
@@ -42,10 +43,10 @@ func (w *world) situationOf(keys []*caKey) string {
 
 // checkIssuance requests a certificate from each active key of an issuer.
 func (w *world) checkIssuance(is *issuer) {
-	profile := "leaf"
+	profile := "leaf-"
 	usesUnstored := w.seed%3 == 0 && !is.Terms.StrictIssuance
 	if usesUnstored && w.oneIn(3, "unstored "+is.Name) {
-		profile = "unstored"
+		profile = "unstored-"
 	}
 	var refusal error
 	var signed bool
@@ -58,14 +59,22 @@ func (w *world) checkIssuance(is *issuer) {
 		return
 	}
 	for _, k := range keys {
-		in := wire.IssueCertificate{Profile: profile, CSR: w.leafCSR, DNS: []string{fmt.Sprintf("host%d.example.test", len(w.leaves))}}
-		issued, err := call[wire.IssuedCertificate](w.holderOf(k), wire.Path(wire.PathIssueCertificate, is.Name), in)
+		permitted := orders[:1]
+		if w.varied {
+			permitted = filter(orders, k.path().permits)
+			w.checkRefusal(k, profile)
+		}
+		if len(permitted) == 0 {
+			continue
+		}
+		o := w.pickOrder(k, permitted)
+		issued, err := w.issue(k, profile, o)
 		switch {
 		case err == nil:
 			signed = true
-			w.checkFresh(w.addLeaf(issued))
+			w.checkFresh(w.addLeaf(issued), issued.Warnings)
 		case w.mustIssue(k):
-			broken("bystander-issues", "nothing happened to the chain %v, but %s refuses: %v", k.currentChain(), is, err)
+			broken("bystander-issues", "nothing happened to the chain %v, which permits %s, but %s refuses: %v", k.currentChain(), o, is, err)
 		case k.current != nil:
 			refusal = err
 		}
@@ -78,15 +87,70 @@ func (w *world) checkIssuance(is *issuer) {
 	}
 }
 
+func (w *world) pickOrder(k *caKey, from []*order) *order {
+	return from[draw(w.seed, w.step.id, "order", k)%uint64(len(from))]
+}
+
+func (w *world) issue(k *caKey, profilePrefix string, o *order) (wire.IssuedCertificate, error) {
+	in := wire.IssueCertificate{Profile: profilePrefix + o.profile, CSR: w.leafCSR,
+		DNS: []string{fmt.Sprintf("host%d.%s", len(w.leaves), o.domain)}, IPs: o.ips, Emails: o.emails}
+	return call[wire.IssuedCertificate](w.holderOf(k), wire.Path(wire.PathIssueCertificate, k.issuer.Name), in)
+}
+
+// checkRefusal requests a certificate that one CA in the chain of a key forbids, and that the others
+// permit if there is such a one.
+func (w *world) checkRefusal(k *caKey, profilePrefix string) {
+	p := k.path()
+	forbidden := filter(orders, func(o *order) bool { return !p.permits(o) })
+	if len(forbidden) == 0 {
+		return
+	}
+	others := slices.Clone(p)
+	others[draw(w.seed, w.step.id, "forbidding CA", k)%uint64(len(p))] = &x509.Certificate{MaxPathLen: -1}
+	if byOne := filter(forbidden, others.permits); len(byOne) > 0 {
+		forbidden = byOne
+	}
+	o := w.pickOrder(k, forbidden)
+	if _, err := w.issue(k, profilePrefix, o); err == nil {
+		broken("forbidden-issued", "%s was issued with the chain %v, although %s", o, k.currentChain(), p.judge(o.cert))
+	}
+	w.done["refused: "+string(p.judge(o.cert))] = true
+}
+
+// checkEachRoot requires that the root of a new certificate permits it, and that its warnings specify
+// exactly the other roots whose limits reject the chain that came with it.
+func (w *world) checkEachRoot(l *leaf, warnings []string) {
+	direct, delivered := l.delivered.direct(), l.delivered.parsed()
+	forbidding := w.forbiddingRoots(l.delivered)
+	for _, root := range forbidding {
+		got := w.published.alone(root.current.Certificate).limits(delivered)
+		if root == direct[len(direct)-1].signer {
+			broken("fresh-limits", "%s was just issued, but with its own root, %s", l.describe(), got)
+		}
+		if !slices.ContainsFunc(warnings, func(text string) bool { return saysRejects.MatchString(text) && mentions(text, root) }) {
+			broken("cross-unannounced", "%s was issued with the warnings %q, but with %s, %s", l.describe(), warnings, root, got)
+		}
+		w.done["cross-signer: "+string(got)] = true
+	}
+	ownEnd := firstExpiry(append(direct.parsed(), l.rootCertificate()))
+	crossEndsFirst := firstExpiry(append(delivered, l.delivered[len(delivered)-1].signer.current.Certificate)).Before(ownEnd)
+	if i := slices.IndexFunc(warnings, saysRejects.MatchString); i >= 0 && len(forbidding) == 0 && !crossEndsFirst {
+		broken("cross-false", "no root rejects %s, but it was issued with the warning %q", l.describe(), warnings[i])
+	}
+}
+
 // checkFresh requires that a new certificate verifies with its issuer's files.
-func (w *world) checkFresh(l *leaf) {
+func (w *world) checkFresh(l *leaf, warnings []string) {
+	w.checkEachRoot(l, warnings)
 	if l.delivered.condemned() {
 		broken("fresh-condemned", "%s was issued with a revoked certificate or key in its chain", l.describe())
 	}
 	// An outage of a CRL does not stop issuance.
 	got := l.signer.issuer.own.verify(l.delivered.parsed())
 	outage := got.lacksCRL() && w.reports(crlProblems, l.delivered)
-	if got != accepted && !outage {
+	// If its own root is withdrawn, only the cross-signer remains: checkEachRoot has required the warning.
+	crossOnly := got.breaksLimit() && !slices.Contains(w.published.roots, l.rootCertificate())
+	if got != accepted && !outage && !crossOnly {
 		broken("fresh-verifies", "%s was just issued, but %s", l.describe(), got)
 	}
 	direct := l.delivered.direct()
@@ -107,7 +171,9 @@ func (w *world) renew() bool {
 	issued, err := call[wire.IssuedCertificate](w.holderOf(k), wire.Path(wire.PathRenewCertificate, hex.EncodeToString(old.SerialNumber.Bytes())), in)
 	renewable := old.revoked == "" && w.published.current(old.Certificate)
 	if !w.did(err, "cert renew %s", old) {
-		if renewable && w.mustIssue(k) {
+		if k.path().judge(old.Certificate) != accepted {
+			w.done["renewal-forbidden"] = true
+		} else if renewable && w.mustIssue(k) {
 			broken("renewal-refused", "%s can issue, but does not renew %s: %v", k, old.describe(), err)
 		}
 		return false
@@ -117,6 +183,6 @@ func (w *world) renew() bool {
 	}
 	old.renewed = true
 	w.fetch()
-	w.checkFresh(w.addLeaf(issued))
+	w.checkFresh(w.addLeaf(issued), issued.Warnings)
 	return true
 }

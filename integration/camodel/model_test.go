@@ -4,6 +4,9 @@
 //	go test ./integration/camodel -ca-seeds 1000   # seeds 1 to 1000
 //	go test ./integration/camodel -ca-seed 17 -v   # one seed, with its history
 //
+// In three of four histories, the CAs have different names, purposes, path lengths and lifetimes, and the
+// operator changes them. The validator then also decides each chain with each root alone.
+//
 // The services and HTTP handlers are the real ones, called in process. Raft, the key stores and their
 // reconcilers, the audit journal and the offline CAs are stand-ins.
 //
@@ -74,9 +77,10 @@ func TestCAModel(t *testing.T) {
 					return
 				}
 				t.Run(strconv.Itoa(seed), func(t *testing.T) {
-					switch r := play(t, seed, historyOf(seed)); {
+					s := scenarioOf(seed)
+					switch r := play(t, s, s.history()); {
 					case record(seed, r) && *shrinks:
-						t.Errorf("-ca-seed %d breaks %s", seed, shrink(t, seed, r))
+						t.Errorf("-ca-seed %d breaks %s", seed, shrink(t, s, r))
 					case r.violation != nil && !*shrinks:
 						t.Errorf("-ca-seed %d breaks %s", seed, r)
 					case r.violation != nil:
@@ -98,7 +102,7 @@ func TestCAModel(t *testing.T) {
 	}
 }
 
-// TestRareHistories runs the seeds of the long target that have found a disagreement.
+// TestRareHistories runs the seeds of the long target that have found a disagreement, with CAs that are alike.
 func TestRareHistories(t *testing.T) {
 	for name, seed := range map[string]int{
 		"newest chain expires before an earlier one":     521,
@@ -111,8 +115,8 @@ func TestRareHistories(t *testing.T) {
 		"withdrawn root with a failed cross-certificate": 9408,
 	} {
 		t.Run(name, func(t *testing.T) {
-			if r := play(t, seed, historyOf(seed)); r.violation != nil {
-				t.Errorf("-ca-seed %d breaks %s", seed, r)
+			if r := play(t, scenario{seed: seed}, historyOf(seed)); r.violation != nil {
+				t.Errorf("seed %d breaks %s", seed, r)
 			}
 		})
 	}

@@ -15,7 +15,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-const comment = "model"
+const (
+	comment = "model"
+	owner   = "pki@example.test"
+)
 
 // An operation is something that an operator does, or that happens to a cluster. The product may refuse it.
 type operation struct {
@@ -67,6 +70,28 @@ var operations = []*operation{
 	{"join", 1, other, (*world).join},
 	{"raise-format", 1, other, (*world).raiseFormat},
 	{"restore", 2, other, (*world).restoreBackup},
+	{"set-limits", 0, other, (*world).setLimits},
+	{"set-root-limits", 0, other, (*world).setRootLimits},
+	{"shorten-root", 0, other, (*world).shortenRoot},
+	{"re-sign", 0, other, (*world).reSign},
+	{"create-uncertifiable", 0, other, (*world).createUncertifiable},
+	{"create-beside-uncertifiable", 0, other, (*world).createBesideUncertifiable},
+}
+
+// limitChanges are the runs of steps that histories with different limits have in addition.
+var limitChanges = []string{
+	"set-limits re-sign",
+	"set-limits re-sign renew",
+	"set-limits move",
+	"set-root-limits",
+	"set-root-limits re-sign",
+	"set-root-limits re-sign renew",
+	"set-root-limits re-sign create",
+	"shorten-root re-sign",
+	"create-root cross-sign renew",
+	"create-root cross-sign shorten-root re-sign",
+	"create-root move renew",
+	"create-uncertifiable create-beside-uncertifiable",
 }
 
 // openings are the first steps of the histories. Random steps alone would rarely reach these layouts.
@@ -110,7 +135,7 @@ func (w *world) create(in wire.CreateIssuer, detail string) bool {
 
 // createAs creates an issuer with some custody, and registers a consumer of it.
 func (w *world) createAs(principal string, in wire.CreateIssuer, detail string) bool {
-	in.Owner, in.Reason = "pki@example.test", comment
+	in.Owner, in.Reason = owner, comment
 	custody := pick(w, "custody", "own", "shared", "escrow")
 	switch {
 	case in.Sharing != nil && in.Sharing.Object != "":
@@ -134,7 +159,16 @@ func (w *world) createAs(principal string, in wire.CreateIssuer, detail string) 
 		return false
 	}
 	w.done[custody] = true
-	is := &issuer{Issuer: wire.Issuer{Name: in.Name}}
+	w.addIssuer(in)
+	return true
+}
+
+func (w *world) addIssuer(in wire.CreateIssuer) {
+	is := &issuer{Issuer: must(call[wire.Issuer](w.leader(), wire.Path(wire.PathIssuer, in.Name), nil))}
+	is.limits = describeLimits(is.Terms) // those of an imported CA follow its certificate
+	if in.Terms != nil {
+		is.limits = describeLimits(in.Terms.Over(lifecycle.IssuerTerms{}))
+	}
 	w.issuers = append(w.issuers, is)
 	must(call[struct{}](w.leader(), wire.PathConsumers, wire.RegisterConsumer{Name: consumerOf(is), Owner: in.Owner, Contact: in.Owner,
 		Class: w.consumerClass(), Keys: []string{in.Name}}))
@@ -144,7 +178,6 @@ func (w *world) createAs(principal string, in wire.CreateIssuer, detail string) 
 		w.log.Must(w.t, &command.SetPolicy{Key: lifecycle.KeyID(in.Name), Policy: policy})
 	}
 	w.catchUp()
-	return true
 }
 
 func consumerOf(is *issuer) string { return "verifier-of-" + is.Name }
@@ -166,9 +199,11 @@ func (w *world) roots() []*issuer {
 func (w *world) createRoot() bool { return w.createRootAs(ledgertest.Admin, w.newName("root")) }
 
 func (w *world) createRootAs(principal, commonName string) bool {
-	terms := &wire.IssuerTerms{CommonName: commonName, PathLen: new(pick(w, "path length", 3, 4)), CAValidity: 800 * lifecycle.Day}
-	in := wire.CreateIssuer{Name: w.newName("root"), Kind: lifecycle.RootIssuer, Terms: terms}
-	return w.createAs(principal, in, fmt.Sprintf("--root --path-len %d --cn %q as %s", *terms.PathLen, commonName, principal))
+	terms := w.drawLimits("root", vary(w, "short", pick(w, "path length", 3, 4), 2, 3, 4))
+	terms.CAValidity = vary[lifecycle.Milliseconds](w, "lifetime", 800, 380, 1500) * lifecycle.Day
+	in := wire.CreateIssuer{Name: w.newName("root"), Kind: lifecycle.RootIssuer, Terms: requestOf(terms)}
+	in.Terms.CommonName = commonName
+	return w.createAs(principal, in, fmt.Sprintf("--root %s --ca-validity %s --cn %q as %s", describeLimits(terms), terms.CAValidity, commonName, principal))
 }
 
 // createTeamRoot has the lead of a new team create a root. All teams choose the same subject.
@@ -186,38 +221,14 @@ func (w *world) createTeamRoot() bool {
 
 func (w *world) createIntermediate() bool {
 	parent := pick(w, "parent", filter(w.issuers, func(is *issuer) bool { return is.Terms.PathLen > 0 })...)
-	pathLen := min(parent.Terms.PathLen-1, pick(w, "path length", 1, 2))
-	in := wire.CreateIssuer{Name: w.newName("ca"), Kind: lifecycle.IssuingIssuer, Parent: parent.Name,
-		Terms: &wire.IssuerTerms{PathLen: &pathLen, CAValidity: 400 * lifecycle.Day}}
-	return w.create(in, fmt.Sprintf("--parent %s --path-len %d", parent, pathLen))
+	terms := w.drawLimits("intermediate", min(parent.Terms.PathLen-1, vary(w, "short", pick(w, "path length", 1, 2), 0, 1, 2)))
+	terms.CAValidity = vary[lifecycle.Milliseconds](w, "lifetime", 400, 200, 900) * lifecycle.Day
+	in := wire.CreateIssuer{Name: w.newName("ca"), Kind: lifecycle.IssuingIssuer, Parent: parent.Name, Terms: requestOf(terms)}
+	return w.create(in, fmt.Sprintf("--parent %s %s --ca-validity %s", parent, describeLimits(terms), terms.CAValidity))
 }
 
-func (w *world) crossSign() bool {
-	root := pick(w, "root", w.roots()...)
-	by := pick(w, "by", filter(w.roots(), func(is *issuer) bool { return is != root })...)
-	if !w.did(w.change(wire.PathCrossSign, root.Name, wire.CrossSign{By: by.Name}), "issuer cross-sign %s --by %s", root, by) {
-		return false
-	}
-	if slices.ContainsFunc(by.CrossCertificates, func(c wire.CrossCertificate) bool { return c.By == root.Name }) {
-		w.done["mutual"] = true
-	}
-	return true
-}
-
-func (w *world) move() bool {
-	is := pick(w, "issuer", filter(w.issuers, func(is *issuer) bool { return is.Kind != lifecycle.RootIssuer })...)
-	parent := pick(w, "parent", filter(w.issuers, func(p *issuer) bool { return p.Name != is.Parent && p.Terms.PathLen > is.Terms.PathLen })...)
-	if len(is.Terms.Names.PermittedDNS) == 0 { // a move must not drop the constraints of a subordinate CA
-		check(w.change(wire.PathIssuerTerms, is.Name, wire.IssuerTerms{Names: &constraints}))
-	}
-	return w.did(w.change(wire.PathMoveIssuer, is.Name, wire.MoveIssuer{Parent: parent.Name}), "issuer move %s --parent %s", is, parent)
-}
-
-func (w *world) setIssuer() bool {
-	is := pick(w, "issuer", w.issuers...)
-	terms := wire.IssuerTerms{CAValidity: is.Terms.CAValidity + 100*lifecycle.Day, StrictIssuance: new(true)}
-	return w.did(w.change(wire.PathIssuerTerms, is.Name, terms), "issuer set %s --ca-validity %s --strict-issuance", is, terms.CAValidity)
-}
+// setIssuer also turns on strict issuance.
+func (w *world) setIssuer() bool { return w.extend(pick(w, "issuer", w.issuers...), new(true)) }
 
 // prepare begins a rotation, and leaves the rest to the cluster.
 func (w *world) prepare() bool {
@@ -228,8 +239,9 @@ func (w *world) prepareVersion(is *issuer) bool {
 	return w.did(w.change(wire.PathRotate, is.Name, wire.Rotate{}), "key rotate %s", is)
 }
 
-func (w *world) rotate() bool {
-	is := pick(w, "issuer", w.issuers...)
+func (w *world) rotate() bool { return w.rotateIssuer(pick(w, "issuer", w.issuers...)) }
+
+func (w *world) rotateIssuer(is *issuer) bool {
 	if !w.prepareVersion(is) {
 		return false
 	}

@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"maps"
 	"math/big"
 	"slices"
 	"time"
@@ -35,20 +36,18 @@ func (ca *outsideCA) publishesCRL() bool { return ca.ownCRL != nil && ca.crl == 
 
 var constraints = lifecycle.NameConstraints{PermittedDNS: []string{"example.test"}}
 
+func (w *world) setProfile(name string, validity lifecycle.Milliseconds, terms lifecycle.ProfileTerms) {
+	terms.DefaultValidity, terms.MaxValidity = validity, validity
+	must(w.leader().service.SetProfile(w.t.Context(), authority.Request{Caller: authority.Caller{Principal: ledgertest.Admin}}, name, terms))
+}
+
 func (w *world) setProfiles() {
-	set := func(name string, terms lifecycle.ProfileTerms) {
-		terms.DefaultValidity, terms.MaxValidity = cmp.Or(terms.MaxValidity, 300*lifecycle.Day), cmp.Or(terms.MaxValidity, 300*lifecycle.Day)
-		must(w.leader().service.SetProfile(w.t.Context(), authority.Request{Caller: authority.Caller{Principal: ledgertest.Admin}}, name, terms))
-	}
-	server := lifecycle.ProfileTerms{Usage: []string{"digitalSignature"}, ExtendedUsage: []string{"serverAuth"},
-		Names: []lifecycle.NameRule{{Requester: "role:admin", DNS: []string{"*.example.test"}}}}
-	set("leaf", server)
-	server.Store = new(false)
-	server.MaxValidity = lifecycle.Day
-	set("unstored", server)
-	for pathLen := range 3 {
-		set(fmt.Sprint("sub", pathLen), lifecycle.ProfileTerms{CommonName: "request", Names: []lifecycle.NameRule{{Requester: "role:admin"}},
-			CA: &lifecycle.SubordinateCA{PathLen: pathLen, Names: constraints}})
+	for _, name := range slices.Sorted(maps.Keys(leafPurposes)) {
+		terms := lifecycle.ProfileTerms{Usage: []string{"digitalSignature"}, ExtendedUsage: leafPurposes[name], Names: []lifecycle.NameRule{
+			{Requester: "role:admin", DNS: []string{"**.test"}, IPs: []string{"0.0.0.0/0"}, Emails: []string{"ann@example.test", "ann@*.example.test"}}}}
+		w.setProfile("leaf-"+name, 300*lifecycle.Day, terms)
+		terms.Store = new(name == "code") // the product requires a record of those
+		w.setProfile("unstored-"+name, lifecycle.Day, terms)
 	}
 }
 
@@ -92,7 +91,9 @@ func (w *world) addOutsideCA(k *caKey, cert *x509.Certificate) {
 
 func (w *world) createOfflineRoot() bool {
 	k := w.newOutsideKey("offline")
-	template, days := &x509.Certificate{Subject: pkix.Name{CommonName: k.name}, MaxPathLen: 3}, 900
+	template := templateOf(w.drawLimits("root", vary(w, "path length", 3, 2, 4)))
+	template.Subject.CommonName = k.name
+	days := vary(w, "lifetime", 900, 2000)
 	if w.oneIn(3, "old root") { // it is about to expire, now or after a wait
 		template.NotBefore = w.clock.Now().Add(-3650 * day)
 		days = pick(w, "days", 10, 60, 235)
@@ -115,15 +116,22 @@ func (w *world) certifyOutsideCA() bool {
 		}
 		return k.issuer == nil || (k.inState(lifecycle.Active) && slices.ContainsFunc(w.nodes, k.heldBy))
 	})...)
-	k, pathLen := w.newOutsideKey("sub"), min(by.current.MaxPathLen-1, 2)
+	k, terms := w.newOutsideKey("sub"), w.drawLimits("subordinate", min(by.current.MaxPathLen-1, vary(w, "path length", 2, 1)))
 	if by.issuer == nil {
 		w.did(nil, "%s signs the outside CA %s", by, k)
-		w.addOutsideCA(k, w.signOutside(by, &x509.Certificate{Subject: pkix.Name{CommonName: k.name}, MaxPathLen: pathLen}, k.outside.private.Public(), 500*day))
+		template := templateOf(terms)
+		template.Subject.CommonName = k.name
+		w.addOutsideCA(k, w.signOutside(by, template, k.outside.private.Public(), vary[time.Duration](w, "lifetime", 500, 260, 1000)*day))
 		return true
 	}
-	in := wire.IssueCertificate{Profile: fmt.Sprint("sub", pathLen), CSR: requestFor(k.outside.private, k.name)}
+	if !w.varied {
+		terms.Names = constraints
+	}
+	w.setProfile(k.name, vary[lifecycle.Milliseconds](w, "lifetime", 300, 600)*lifecycle.Day, lifecycle.ProfileTerms{CommonName: "request", ExtendedUsage: terms.ExtendedUsage,
+		Names: []lifecycle.NameRule{{Requester: "role:admin"}}, CA: &lifecycle.SubordinateCA{PathLen: terms.PathLen, Names: terms.Names}})
+	in := wire.IssueCertificate{Profile: k.name, CSR: requestFor(k.outside.private, k.name)}
 	issued, err := call[wire.IssuedCertificate](w.nodes[slices.IndexFunc(w.nodes, by.heldBy)], wire.Path(wire.PathIssueCertificate, by.issuer.Name), in)
-	if !w.did(err, "cert sign --issuer %s --profile %s, for the outside CA %s", by.issuer, in.Profile, k) {
+	if !w.did(err, "cert sign --issuer %s, for the outside CA %s with %s", by.issuer, k, describeLimits(terms)) {
 		return false
 	}
 	w.addOutsideCA(k, w.certs.fromPEM(issued.PEM)[0])
@@ -132,9 +140,9 @@ func (w *world) certifyOutsideCA() bool {
 
 func (w *world) createExternal() bool {
 	parent := pick(w, "parent", w.outsideCAs(0)...)
-	pathLen := min(parent.current.MaxPathLen-1, 1)
-	in := wire.CreateIssuer{Name: w.newName("ext"), Kind: lifecycle.ExternalIssuer, Terms: &wire.IssuerTerms{PathLen: &pathLen}}
-	if !w.create(in, fmt.Sprint("--external --path-len ", pathLen)) {
+	terms := w.drawLimits("external", min(parent.current.MaxPathLen-1, vary(w, "path length", 1, 0, 2)))
+	in := wire.CreateIssuer{Name: w.newName("ext"), Kind: lifecycle.ExternalIssuer, Terms: requestOf(terms)}
+	if !w.create(in, "--external "+describeLimits(terms)) {
 		return false
 	}
 	for _, k := range w.keysOf(w.issuers[len(w.issuers)-1], 0) {
@@ -157,7 +165,12 @@ func (w *world) certifyExternal(k, by *caKey) bool {
 		w.raiseFormat() // format 7 retains too little of a replaced certificate: see the upgrade notes
 	}
 	csr := newParsed(x509.ParseCertificateRequest).fromPEM(response.PEM)[0]
-	cert := w.signOutside(by, &x509.Certificate{RawSubject: csr.RawSubject, ExtraExtensions: csr.Extensions}, csr.PublicKey, 250*day)
+	template := new(x509.Certificate)
+	if w.oneIn(2, "parent's limits") { // they apply where the request has none
+		template = templateOf(w.drawLimits("parent", 0))
+	}
+	template.RawSubject, template.ExtraExtensions = csr.RawSubject, csr.Extensions
+	cert := w.signOutside(by, template, csr.PublicKey, vary[time.Duration](w, "certified for", 250, 400)*day)
 	in := wire.ImportCACert{Certificate: encodePEM(cert) + encodePEM(by.currentChain().parsed()...)}
 	if !w.did(w.change(wire.PathImportCACert, k.issuer.Name, in), "issuer import for %s, with the chain %v", k, by.currentChain()) {
 		return false

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -50,11 +51,38 @@ func (w *world) revoke(c *certificate, reason lifecycle.Reason) bool {
 	if !w.did(w.change(wire.PathRevokeCertificates, "", in), "cert revoke %s --reason %s", c, reason) {
 		return false
 	}
+	if isCompromise(reason) && c.key != nil && c.key.issuer != nil && w.format >= command.Format9 {
+		w.checkKeyRevoked(c, reason)
+	}
 	c.markRevoked(reason)
 	if c.key != nil && c != c.key.current {
 		w.done["revoke-other-cert"] = true
 	}
 	return true
+}
+
+// checkKeyRevoked requires that the compromise of a CA's own certificate has revoked its key pair, and
+// no other.
+func (w *world) checkKeyRevoked(c *certificate, reason lifecycle.Reason) {
+	k := c.key
+	if k.ended || c.lost() {
+		return
+	}
+	isRevoked := func(i wire.IssuerInstance) bool {
+		return i.State == lifecycle.Compromised.String() || i.Condition == lifecycle.InstanceBad
+	}
+	shown := must(call[wire.Issuer](w.leader(), wire.Path(wire.PathIssuer, k.issuer.Name), nil))
+	for _, i := range shown.Instances {
+		wasRevoked := slices.ContainsFunc(k.issuer.Instances, func(old wire.IssuerInstance) bool { return old.KID == i.KID && isRevoked(old) })
+		switch {
+		case i.KID == k.kid && !isRevoked(i):
+			broken("key-unrevoked", "%s is compromised, but its key pair is %s and %s", c, i.State, i.Condition)
+		case i.KID != k.kid && isRevoked(i) && !wasRevoked:
+			broken("key-bystander", "%s is compromised, but %s was revoked too", c, w.keyByKID(i.KID))
+		}
+	}
+	keyRevocation{reason: reason}.apply([]*caKey{k})
+	w.done["compromise-revokes-key"] = true
 }
 
 func (c *certificate) markRevoked(reason lifecycle.Reason) {

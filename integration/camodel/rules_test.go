@@ -3,7 +3,6 @@ package camodel
 import (
 	"cmp"
 	"crypto/sha256"
-	"crypto/x509"
 	"fmt"
 	"net/http"
 	"slices"
@@ -20,6 +19,8 @@ var (
 	crlProblems = []string{"crl_expired", "ceremony_due"}
 	// pendingProblems report that verifiers cannot know of a revocation until the operator acts.
 	pendingProblems = []string{"revocation_unpublished", "revocation_lost", "revoked_ca_accepted", "root_retired", "ceremony_due"}
+	// limitProblems report that the limits of a root reject certificates.
+	limitProblems = []string{"certificates_outside_limits"}
 	// chainProblems report that certificates fail.
 	chainProblems = slices.Concat(crlProblems, pendingProblems, []string{"certificates_unverifiable", "issuer_cannot_issue"})
 )
@@ -36,13 +37,12 @@ func (w *world) checkRules() {
 	}
 	status := must(call[wire.Status](w.leader(), wire.PathStatus, nil))
 	w.problems = slices.Concat(status.Problems, status.Notices)
-	if failing != nil {
-		broken("background-succeeds", "%v", failing)
-	}
+	w.checkBackground(failing)
 	w.checkEndedKeys()
 	w.checkRevokedCerts()
 	w.checkProblems()
 	for _, is := range w.issuers {
+		checkSettings(is)
 		w.checkIssuance(is)
 	}
 	late := w.renewals("&" + wire.QueryState + "=late")
@@ -126,8 +126,15 @@ func (w *world) checkRevokedCerts() {
 
 // untouched reports whether nothing has happened that could make a chain fail.
 func (w *world) untouched(ch chain) bool {
+	root := ch[len(ch)-1].signer.current.Certificate
+	narrowed := ch[0].key == nil && checkLimits(append(ch.parsed(), root)).breaksLimit() // see checkBreakage
+	return w.intact(ch) && !narrowed
+}
+
+// intact is untouched, except that the root may have got narrower limits.
+func (w *world) intact(ch chain) bool {
 	for _, c := range ch {
-		if c.revoked != "" || c.signer.disturbed || !w.published.current(c.Certificate) {
+		if c.revoked != "" || c.signer.disturbed || !w.published.current(c.Certificate) || w.stoppedSigning(c.signer) {
 			return false
 		}
 		if c.signer.issuer == nil {
@@ -149,8 +156,7 @@ func (w *world) checkBystander(l *leaf, got verdict) {
 func (w *world) checkIssuerFiles(l *leaf, got verdict) {
 	is, delivered := l.signer.issuer, l.delivered.parsed()
 	for _, root := range w.published.roots {
-		v := w.published
-		v.roots = []*x509.Certificate{root}
+		v := w.published.alone(root)
 		want := v.verify(delivered)
 		v.crls = is.own.crls
 		if own := v.verify(delivered); (own == accepted) != (want == accepted) {
@@ -211,7 +217,47 @@ func (w *world) checkStatus(l *leaf, got verdict) {
 		broken("status-condemned", "%s is good, but its chain is revoked", l.describe())
 	case !good && got == accepted && !w.pathOf(l).condemned(): // status may know of a revocation that awaits the operator
 		broken("status-bad", "%s verifies, but is %s", l.describe(), text)
+	case good:
+		w.checkStatusWarning(l, s.Warning)
 	}
+	if got.breaksLimit() {
+		w.done["status: "+string(got)] = true
+	}
+}
+
+// checkStatusWarning requires that the status of a good certificate has a warning if one root alone
+// forbids it, and none if all roots permit it with both the delivered and the current chain.
+func (w *world) checkStatusWarning(l *leaf, warning string) {
+	direct := l.delivered.direct()
+	forbidding := w.forbiddingRoots(l.delivered)
+	for _, root := range forbidding {
+		isOwn := root == direct[len(direct)-1].signer
+		if !isOwn && !w.intact(l.delivered) {
+			continue // that root rejects it anyway
+		}
+		if warning == "" || (!isOwn && len(forbidding) == 1 && !mentions(warning, root)) {
+			broken("status-unwarned", "%s forbids %s, but its status has the warning %q", root, l.describe(), warning)
+		}
+		w.done["status-warning"] = true
+	}
+	if warning != "" && !l.forbiddenBy(direct.toRoot()) && !l.forbiddenBy(l.signer.currentChain()) {
+		broken("status-warning-false", "every root permits %s, but its status has the warning %q", l.describe(), warning)
+	}
+}
+
+// forbiddenBy reports whether the CAs of a direct chain forbid the leaf, or those of a cross-signer.
+func (l *leaf) forbiddenBy(cas chain) bool {
+	return slices.ContainsFunc(cas.toEachRoot(), func(ch chain) bool { return path(ch.parsed()).judge(l.Certificate) != accepted })
+}
+
+// forbiddingRoots returns the roots that, each alone, reject a chain because of a limit, for some purpose.
+func (w *world) forbiddingRoots(ch chain) (roots []*caKey) {
+	for _, root := range w.published.roots {
+		if got := w.published.alone(root).limits(ch.parsed()); got != accepted && got != noRoot {
+			roots = append(roots, w.known[root].key)
+		}
+	}
+	return roots
 }
 
 // checkOCSP compares the response about one certificate. OCSP does not cover the rest of its chain.
@@ -253,7 +299,8 @@ func (w *world) checkProblems() {
 		if got == accepted || !inUse || l.unrecorded {
 			continue
 		}
-		if !w.reports(chainProblems, l.delivered) && !w.isReissued(l) {
+		outsideLimits := got.breaksLimit() && w.reportsKey(limitProblems, l.signer)
+		if !w.reports(chainProblems, l.delivered) && !outsideLimits && !w.isReissued(l) {
 			broken("problem-missing", "status reports nothing about %s, but %s", l.describe(), got)
 		}
 	}
@@ -263,8 +310,21 @@ func (w *world) checkProblems() {
 		}
 	}
 	for _, k := range w.keys {
+		if w.reportsKey(limitProblems, k) && !w.exceedsLimits(k.issuer) {
+			broken("problem-false", "status reports certificates_outside_limits, but every root permits all certificates of %s", k.issuer)
+		}
 		if !failing[k.issuer] && w.reportsKey([]string{"certificates_unverifiable"}, k) {
 			broken("problem-false", "status reports certificates_unverifiable, but all certificates of %s verify", k.issuer)
 		}
 	}
+}
+
+// exceedsLimits reports whether a root forbids a certificate that an issuer has signed.
+func (w *world) exceedsLimits(is *issuer) bool {
+	if slices.ContainsFunc(w.leaves, func(l *leaf) bool { return l.signer.issuer == is && l.forbiddenBy(l.delivered.direct().toRoot()) }) {
+		return true
+	}
+	return slices.ContainsFunc(w.caCerts, func(c *certificate) bool {
+		return c.signer.issuer == is && !c.isRoot() && !canCertify(c.signer.path(), c.Certificate)
+	})
 }

@@ -3,7 +3,9 @@ package camodel
 import (
 	"bytes"
 	"crypto/x509"
+	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/crypto/ocsp"
@@ -20,11 +22,17 @@ const (
 	certExpired verdict = "a certificate has expired"
 	certListed  verdict = "a certificate is on a CRL"
 	tooLong     verdict = "a path length is exceeded"
+	badName     verdict = "a name is not permitted"
+	badPurpose  verdict = "its purposes are not permitted"
+	onePurpose  verdict = "only some of its purposes are permitted"
 	crlMissing  verdict = "a CRL is missing"
 	crlExpired  verdict = "a CRL has expired"
 )
 
 func (v verdict) lacksCRL() bool { return v == crlMissing || v == crlExpired }
+
+// breaksLimit reports whether a limit makes every verifier reject the certificate, whatever its purpose.
+func (v verdict) breaksLimit() bool { return v == tooLong || v == badName || v == badPurpose }
 
 // signatures caches signature checks. Callers parse each certificate and CRL only once.
 type signatures map[signedBy]bool
@@ -83,17 +91,17 @@ func (v validator) path(delivered []*x509.Certificate) []*x509.Certificate {
 }
 
 // verify decides a certificate, which is followed by the chain that came with it. It reports the lack
-// of a CRL only if nothing else is wrong.
+// of a CRL only if nothing else is wrong. One permitted purpose is enough.
 func (v validator) verify(delivered []*x509.Certificate) verdict {
 	path := v.path(delivered)
 	if path == nil {
 		return noRoot
 	}
+	if limit := checkLimits(path); limit.breaksLimit() {
+		return limit
+	}
 	result := accepted
 	for i, cert := range path {
-		if i > 0 && cert.MaxPathLen >= 0 && i-1 > cert.MaxPathLen {
-			return tooLong
-		}
 		switch link := v.link(cert, path[min(i+1, len(path)-1)]); {
 		case link.lacksCRL():
 			result = link
@@ -102,6 +110,69 @@ func (v validator) verify(delivered []*x509.Certificate) verdict {
 		}
 	}
 	return result
+}
+
+// alone returns a validator that trusts only one root.
+func (v validator) alone(root *x509.Certificate) validator {
+	v.roots = []*x509.Certificate{root}
+	return v
+}
+
+// limits decides a certificate only by the limits of its path, if it has one.
+func (v validator) limits(delivered []*x509.Certificate) verdict {
+	if path := v.path(delivered); path != nil {
+		return checkLimits(path)
+	}
+	return noRoot
+}
+
+// checkLimits decides path[0] by the path lengths, name constraints and extended key usages of the CAs
+// that follow it. OpenSSL and crypto/x509 both apply those of the root too. They compare purposes with
+// the verifier's, so a CA certificate may list more than its chain allows.
+func checkLimits(path []*x509.Certificate) verdict {
+	cert := path[0]
+	remaining := slices.Clone(cert.ExtKeyUsage)
+	for between, ca := range path[1:] {
+		switch {
+		case ca.MaxPathLen >= 0 && between > ca.MaxPathLen:
+			return tooLong
+		case !permitsNames(cert.DNSNames, ca.PermittedDNSDomains, ca.ExcludedDNSDomains, inDomain),
+			!permitsNames(cert.IPAddresses, ca.PermittedIPRanges, ca.ExcludedIPRanges, (*net.IPNet).Contains),
+			!permitsNames(cert.EmailAddresses, ca.PermittedEmailAddresses, ca.ExcludedEmailAddresses, atHost):
+			return badName
+		case len(ca.ExtKeyUsage) > 0:
+			remaining = slices.DeleteFunc(remaining, func(u x509.ExtKeyUsage) bool { return !slices.Contains(ca.ExtKeyUsage, u) })
+		}
+	}
+	switch {
+	case cert.IsCA || len(remaining) == len(cert.ExtKeyUsage):
+		return accepted
+	case len(remaining) > 0:
+		return onePurpose
+	}
+	return badPurpose
+}
+
+// permitsNames applies RFC 5280, section 4.2.1.10, to one kind of name.
+func permitsNames[Name, Subtree any](names []Name, permitted, excluded []Subtree, contains func(Subtree, Name) bool) bool {
+	for _, name := range names {
+		hasName := func(s Subtree) bool { return contains(s, name) }
+		if slices.ContainsFunc(excluded, hasName) || (len(permitted) > 0 && !slices.ContainsFunc(permitted, hasName)) {
+			return false
+		}
+	}
+	return true
+}
+
+func inDomain(domain, name string) bool { return name == domain || strings.HasSuffix(name, "."+domain) }
+
+// atHost matches the mailboxes of one host, or after a leading dot those of all hosts below a domain.
+// crypto/x509 differs from OpenSSL and the RFC: it lets a host match its subdomains too.
+func atHost(host, mailbox string) bool {
+	if strings.HasPrefix(host, ".") {
+		return strings.HasSuffix(mailbox, host)
+	}
+	return strings.HasSuffix(mailbox, "@"+host)
 }
 
 // link checks the dates of one certificate, and the CRL of its issuer.

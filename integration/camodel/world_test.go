@@ -17,6 +17,7 @@ import (
 // the cluster's responses, never its rows. All lists are in the order of creation.
 type world struct {
 	*cluster
+	varied     bool // its CAs have different limits and lifetimes
 	step       step
 	transcript []string
 	done       map[string]bool // the operations and variants that succeeded
@@ -42,8 +43,9 @@ type world struct {
 	situations map[fmt.Stringer]string // see isDue
 
 	// These are fetched after each step.
-	published validator // has every root and CRL
-	problems  []wire.Problem
+	published  validator // has every root and CRL
+	problems   []wire.Problem
+	impossible []*failedTask
 }
 
 // An issuer is the last response of issuer show, and a verifier that has only the issuer's files.
@@ -52,6 +54,11 @@ type issuer struct {
 	own      validator
 	previous validator // own, one step earlier
 	machine  validator // what the machine of its consumer has last reported
+
+	limits        string // as the operator has set them; see describeLimits
+	awaitsSigning bool   // they have changed since the last step that gave it a new certificate
+	mayBeWider    bool   // a change has replaced or removed one of them
+	movedWith     chain  // the last certificates of its keys from outside, if it was moved below an issuer
 
 	confirmedCerts int // the number of CA certificates at that report
 	reportedIn     int // the step of that report
@@ -121,6 +128,9 @@ func (ch chain) direct() chain {
 	return ch
 }
 
+// toRoot returns the CAs of a delivered chain, and the newest certificate of its root.
+func (ch chain) toRoot() chain { return append(slices.Clone(ch[1:]), ch[len(ch)-1].signer.current) }
+
 // condemned reports whether the operator wants verifiers to reject the chain.
 func (ch chain) condemned() bool {
 	return slices.ContainsFunc(ch, func(c *certificate) bool { return c.revoked != "" || c.signer.ended })
@@ -144,11 +154,11 @@ type leaf struct {
 }
 
 func (l *leaf) describe() string {
-	return fmt.Sprintf("%s (chain %v, below %s)", l, l.delivered[1:], l.delivered[len(l.delivered)-1].signer)
+	return fmt.Sprintf("%s (for %v%v%v, chain %v, below %s)", l, l.DNSNames, l.IPAddresses, l.EmailAddresses, l.delivered[1:], l.delivered[len(l.delivered)-1].signer)
 }
 
-func newWorld(t *testing.T, seed int) *world {
-	w := &world{cluster: newCluster(t, seed), done: map[string]bool{}, situations: map[fmt.Stringer]string{}, known: map[*x509.Certificate]*certificate{},
+func newWorld(t *testing.T, seed int, varied bool) *world {
+	w := &world{cluster: newCluster(t, seed), varied: varied, done: map[string]bool{}, situations: map[fmt.Stringer]string{}, known: map[*x509.Certificate]*certificate{},
 		certs: newParsed(x509.ParseCertificate), lists: newParsed(x509.ParseRevocationList), signatures: signatures{}, responses: responses{}}
 	w.leafKey = w.generate("leaf")
 	w.leafCSR = requestFor(w.leafKey, "")
@@ -179,7 +189,8 @@ func (w *world) findSigners() {
 	for _, c := range w.caCerts {
 		if c.signer == nil {
 			c.signer = w.signerOf(c.Certificate)
-			w.note("    %s is signed by %s", c, c.signer)
+			w.note("    %s is signed by %s, with %s", c, c.signer, describeLimits(termsOf(c.Certificate)))
+			w.checkRepeats(c)
 		}
 	}
 }
