@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -78,7 +79,9 @@ func (c *Client) changeAndWait(ctx context.Context, cl *call, op *wire.Operation
 	defer cancel()
 	if last, _ := c.waitAt(waiting, answered, op.RequestID, level, nil); last != nil && last.Verb != "" {
 		// Only the first answer has these.
-		last.Loss, last.Warnings, last.Revoked = op.Loss, op.Warnings, op.Revoked
+		last.Loss, last.Revoked = op.Loss, op.Revoked
+		later := slices.DeleteFunc(last.Warnings, func(w string) bool { return slices.Contains(op.Warnings, w) })
+		last.Warnings = append(op.Warnings, later...)
 		for _, next := range op.Next {
 			if !strings.HasPrefix(next, "chancery wait ") { // the hint how to wait is replaced by a current one
 				last.Next = append(last.Next, next)
