@@ -7,16 +7,16 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // checkStopsCA refuses to report a CA key of the cluster as compromised through a certificate whose
-// revocation would leave that key in use. keys are the key pairs that the same request revokes.
-func checkStopsCA(v *state.View, keys []command.Revoke, id lifecycle.UntrackedID, spkiHash []byte, scope lifecycle.CompromiseScope) error {
+// revocation would leave that key in use. It does so even for a caller who may revoke the key: whoever
+// revokes a cross-certificate may not mean to end the root.
+func checkStopsCA(v *state.View, id lifecycle.UntrackedID, spkiHash []byte, scope lifecycle.CompromiseScope) error {
 	ca := v.CAByPublicKey(spkiHash)
-	if ca == nil || v.CAKeyDistrustedAt(ca) != 0 || v.Clock() > ca.NotAfter || revokesKeyPair(keys, ca.Issuer, ca.Version, ca.Node) {
+	if ca == nil || v.CAKeyDistrustedAt(ca) != 0 || v.Clock() > ca.NotAfter {
 		return nil
 	}
 	links, err := v.CALinks(ca)

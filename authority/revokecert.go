@@ -51,9 +51,8 @@ func (s *Service) RevokeCertificatesWith(ctx context.Context, req Request, issue
 		if err := checkIssuer(issuer, serials, found); err != nil {
 			return nil, nil, err
 		}
-		c := &command.RevokeCertificates{Items: items}
-		c.Keys = keys.plan(v, reportedRows(items, found))
-		return c, nil, prepareRevokeItems(v, req.Caller.Principal, c, found, opts.CA)
+		c := &command.RevokeCertificates{Items: items, Keys: keys.plan(v, reportedRows(items, found))}
+		return c, nil, prepareRevokeItems(v, req.Caller.Principal, items, found, opts.CA)
 	})
 	if err == nil {
 		r.Warnings = keys.warnings(s.View(), r, reportedRows(items, found))
@@ -62,8 +61,7 @@ func (s *Service) RevokeCertificatesWith(ctx context.Context, req Request, issue
 }
 
 // prepareRevokeItems rejects CA certificates unless ca is set, and sets the scope of compromises.
-func prepareRevokeItems(v *state.View, principal string, c *command.RevokeCertificates, rows []*lifecycle.Certificate, ca bool) (err error) {
-	items := c.Items
+func prepareRevokeItems(v *state.View, principal string, items []command.RevokeItem, rows []*lifecycle.Certificate, ca bool) (err error) {
 	if err := checkNoCACerts(items, rows); err != nil && !ca {
 		return err
 	}
@@ -72,7 +70,7 @@ func prepareRevokeItems(v *state.View, principal string, c *command.RevokeCertif
 			items[i].Scope, err = compromiseScope(v, principal, rows[i])
 		}
 		if row := rows[i]; err == nil && items[i].Reason.IsCompromise() && isCACertificate(row) {
-			err = checkStopsCA(v, c.Keys, idOf(row), row.SPKIHash, items[i].Scope)
+			err = checkStopsCA(v, idOf(row), row.SPKIHash, items[i].Scope)
 		}
 	}
 	return err

@@ -79,7 +79,7 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 			return nil, nil, err
 		}
 		c := &command.RevokeCertificates{Items: spec.items(rows), Keys: keys.plan(v, spec.reported(rows, untracked))}
-		if err := prepareRevokeItems(v, req.Caller.Principal, c, rows, spec.CA); err != nil {
+		if err := prepareRevokeItems(v, req.Caller.Principal, c.Items, rows, spec.CA); err != nil {
 			return nil, nil, err
 		}
 		for _, p := range untracked {
@@ -88,7 +88,7 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 				it.Scope, err = untrackedScope(v, req.Caller.Principal, p, it.SPKIHash)
 			}
 			if err == nil && spec.Reason.IsCompromise() && p.isCA() {
-				err = checkStopsCA(v, c.Keys, it.ID, it.SPKIHash, it.Scope)
+				err = checkStopsCA(v, it.ID, it.SPKIHash, it.Scope)
 			}
 			if err != nil {
 				return nil, nil, err

@@ -210,16 +210,17 @@ func TestStoppedCAIsReportedUntilItsKeyIsRevoked(t *testing.T) {
 	c.wantReported("warning corp")
 }
 
-func TestOtherCertificatesOfCARevokeItsKey(t *testing.T) {
+func TestReportOfAnotherCertificateOfCA(t *testing.T) {
 	t.Run("cross-certificate", func(t *testing.T) {
 		c := newRollover(t, 1)
 		c.crossSign("old", "new")
 		cross := c.issue(c.live(), "corp")[2]
 		c.addAdmin("bo", "new")
-		_, err := c.RevokeSelection(t.Context(), c.as("bo"), c.selection(cross), reportWithKeys)
-		wantError(t, err, "would keep signing")
-		c.report(c.as("ada"), reportWithKeys, cross)
-		c.wantVersion("old", lifecycle.Compromised)
+		for _, caller := range []string{"bo", "ada"} {
+			_, err := c.RevokeSelection(t.Context(), c.as(caller), c.selection(cross), reportWithKeys)
+			wantError(t, err, "would keep signing")
+		}
+		c.wantVersion("old", lifecycle.Active)
 	})
 	t.Run("before a move", func(t *testing.T) {
 		c := newRollover(t, 1)
@@ -239,8 +240,9 @@ func TestOtherCertificatesOfCARevokeItsKey(t *testing.T) {
 		c.importCA("root", root, nil)
 		c.importCA("sub", sub, nil)
 		c.recertify("sub", sub, root)
-		c.report(c.as("ada"), reportWithKeys, sub.Cert)
-		c.wantVersion("sub", lifecycle.Compromised)
+		_, err := c.RevokeSelection(t.Context(), c.as("ada"), c.selection(sub.Cert), reportWithKeys)
+		wantError(t, err, "would keep signing")
+		c.wantVersion("sub", lifecycle.Active)
 	})
 }
 
