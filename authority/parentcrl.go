@@ -1,12 +1,9 @@
 package authority
 
 import (
-	"bytes"
 	"context"
-	"fmt"
 
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -30,38 +27,7 @@ func (s *Service) ImportParentCRL(ctx context.Context, req Request, body *comman
 		return body, nil, nil
 	})
 	if err == nil {
-		r.Warnings = reportedCAWarnings(s.View(), req.Caller.Principal, body.CRL)
+		r.Warnings = parentCRLWarnings(s.View(), req.Caller.Principal, body.CRL)
 	}
 	return r, err
-}
-
-// reportedCAWarnings lists the unrevoked CA keys that have a certificate which an accepted CRL reports
-// as compromised. It omits those that the principal may not read.
-func reportedCAWarnings(v *state.View, principal string, der []byte) (warnings []string) {
-	crl, _ := lifecycle.ReadCRL(der) // Apply has parsed it
-	compromised := map[lifecycle.RawSerial]bool{}
-	for _, entry := range crl.Entries {
-		compromised[entry.Serial] = entry.Reason.IsCompromise()
-	}
-	for _, ca := range v.CACerts("") {
-		pair := v.UnrevokedKeyPair(ca.KID)
-		if pair == nil || !access.Decide(v.Principal(principal), access.KeyRead, ca.Issuer).Allowed {
-			continue
-		}
-		links, err := v.CALinks(ca)
-		if err != nil {
-			return append(warnings, unknownKeysWarning(err))
-		}
-		for _, link := range links {
-			own := link.Own()
-			if !compromised[own.ID.Serial] {
-				continue
-			}
-			if cert, err := lifecycle.ReadCertificate(own.DER); err == nil && bytes.Equal(cert.Issuer, crl.Issuer) {
-				warnings = append(warnings, fmt.Sprintf("the CRL reports certificate %s of %s as compromised, and the import does not revoke that key: %s",
-					own.ID.Serial, health.KeyPairName(v, pair), health.RevokeCompromisedHint(v, pair)))
-			}
-		}
-	}
-	return warnings
 }

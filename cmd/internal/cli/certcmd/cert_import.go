@@ -101,18 +101,22 @@ func importCerts(s *cmdutil.Session) (err error) {
 		waits = true
 		unauthorized = &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: wire.PendingApproval, Message: e.Message, Hint: e.Hint, Exit: cmdutil.ExitPending}}
 	}
-	switch {
-	case unauthorized != nil && !waits:
+	if unauthorized != nil && !waits {
 		return unauthorized
-	case im.result.Plan:
-		return im.print(false)
 	}
 	// Revocations need no approval, and the cluster accepts no certificate before them.
 	op, err := custody.UploadCRL(s, im.c, im.result.Issuer, im.crl, "chancery cert import, with the same arguments")
 	if err != nil {
 		return err
 	}
+	if im.result.Plan {
+		im.result.Warnings = append(im.result.Warnings, op.Warnings...)
+		return im.print(false)
+	}
 	if waits {
+		for _, warning := range op.Warnings {
+			s.Notef("warning: %s", warning)
+		}
 		s.Notef("imported the CRL but no certificates; run this command again once the proposal is approved")
 		s.Object = im.phrase(im.result.Certificates)
 		return operation.Finish(s, authorized, unauthorized, wire.Committed)

@@ -102,6 +102,7 @@ func UploadCRL(s *cmdutil.Session, c *client.Client, name string, list *pki.Exis
 		s.Notef("the CRL was not imported; to retry, run: %s", retry)
 		return nil, err
 	}
+	var warnings []string // of all batches
 	for offset := 0; ; offset += wire.MaxCRLBatch {
 		progress.Setf("%d of %d entries", offset, len(list.Entries))
 		end := min(offset+wire.MaxCRLBatch, len(list.Entries))
@@ -115,9 +116,15 @@ func UploadCRL(s *cmdutil.Session, c *client.Client, name string, list *pki.Exis
 		op, err := c.ImportCRL(s.Ctx, name, batch)
 		if err != nil {
 			s.Notef("imported %d of %d CRL entries; to retry, run: %s", offset, len(list.Entries), retry)
-		}
-		if err != nil || end == len(list.Entries) {
+			for _, warning := range warnings {
+				s.Notef("warning: %s", warning)
+			}
 			return op, err
+		}
+		warnings = cmdutil.MergeWarnings(warnings, op.Warnings)
+		if end == len(list.Entries) {
+			op.Warnings = warnings
+			return op, nil
 		}
 		progress.Advance(int64(end - offset))
 	}
