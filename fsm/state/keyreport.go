@@ -46,10 +46,17 @@ type KeyReport struct {
 type KeyReports struct {
 	view        *View
 	credentials keySet
+	importedCAs []lifecycle.KeyID // outside the cluster, they can certify any public key without a record
 }
 
 // KeyReports reads the reported credentials, once for any number of key pairs.
-func (v *View) KeyReports() KeyReports { return KeyReports{v, v.reportedKeySet()} }
+func (v *View) KeyReports() KeyReports {
+	reports := KeyReports{view: v, credentials: v.reportedKeySet()}
+	for _, ca := range v.ImportedCAs() {
+		reports.importedCAs = append(reports.importedCAs, ca.Issuer)
+	}
+	return reports
+}
 
 // Of returns a report about a key pair, preferably of its own certificate, or nil if there is none.
 // sshHash is the SHA-256 of the public key in SSH's encoding, or nil. It reads only the certificates
@@ -65,7 +72,7 @@ func (k KeyReports) Of(i *lifecycle.Instance, sshHash []byte) (*KeyReport, error
 		login.source = lifecycle.FromSSHKey.Of("SHA256:" + base64.RawStdEncoding.EncodeToString(sshHash))
 	}
 	marked := slices.Clone(hashes) // the marks cover certificates without a record
-	for _, issuer := range k.view.certifiersOfKeyPair(i) {
+	for _, issuer := range slices.Concat(k.view.certifiersOfKeyPair(i), k.importedCAs) {
 		marked = append(marked, scopedKeyHash(lifecycle.ScopeIssuer, spkiHash[:], lifecycle.Owner{}, issuer))
 	}
 	var report *KeyReport
