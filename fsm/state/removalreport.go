@@ -59,11 +59,13 @@ func (x *tx) hasCredential(principal string, s lifecycle.Source) bool {
 
 // applyProposedReports reports the credentials that a principal has just lost, if an open proposal calls
 // them compromised. That proposal can no longer be executed, because the principal has changed.
-func (x *tx) applyProposedReports(principal string) {
+// proposed is from before the change, which may revoke the requester too. reported has the credentials
+// that the change itself reports.
+func (x *tx) applyProposedReports(principal string, proposed []PendingReport, reported []lifecycle.Source) {
 	var removed []lifecycle.Source
-	for _, report := range x.proposedReports(principal) {
-		if !report.Works && !slices.Contains(removed, report.Credential) {
-			removed = append(removed, report.Credential)
+	for _, report := range proposed {
+		if s := report.Credential; !x.hasCredential(principal, s) && !slices.Contains(reported, s) && !slices.Contains(removed, s) {
+			removed = append(removed, s)
 		}
 	}
 	if len(removed) > 0 {

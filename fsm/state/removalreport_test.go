@@ -241,3 +241,12 @@ func TestProposedReportIsNotForgotten(t *testing.T) {
 		})
 	}
 }
+
+func TestOwnProposedReportAppliesWithRevocation(t *testing.T) {
+	f := newTheft(t)
+	f.mustAs("dana", f.opening(1, f.removal(f.credential)))
+	f.ok(&command.RevokePrincipal{Name: "dana"})
+	if pending := f.l.View().PendingReports(); !f.reported() || len(pending) > 0 {
+		t.Errorf("reported: %t; pending: %+v", f.reported(), pending)
+	}
+}
