@@ -107,7 +107,7 @@ func (s *Service) Reject(ctx context.Context, req Request, id, comment string) (
 // Withdraw lets the requester take a proposal back.
 func (s *Service) Withdraw(ctx context.Context, req Request, id, comment string) (Result, error) {
 	return s.onProposal(ctx, req, access.ProposalWithdraw, id, func(p *lifecycle.Proposal) (command.Body, error) {
-		if !p.Owner().Same(req.Caller.Owner()) {
+		if !p.Owner().Same(req.Caller.Owner()) && !s.View().MayWithdrawReport(p, req.Caller.Owner()) {
 			return nil, &Denied{fmt.Sprintf("%s was asked for by %s, who alone can withdraw it; an approver can reject it", id, p.Owner())}
 		}
 		return &command.WithdrawProposal{Proposal: id, Comment: comment}, nil

@@ -18,6 +18,7 @@ func (p *problems) pendingReports() {
 			level = critical
 		}
 		message, hint := DescribePendingReport(p.View, r)
+		hint += "; if it was a false alarm, run chancery proposal withdraw " + r.Proposal.ID
 		p.add(level, codeCompromisePending, r.Proposal.Subject, hint, "%s", message)
 	}
 }

@@ -149,13 +149,30 @@ func (x *tx) pendingReportsOf(p *lifecycle.Proposal) (reports []PendingReport) {
 	return reports
 }
 
+// MayWithdrawReport reports whether the caller may withdraw a proposal that was rejected or has expired,
+// to end its pending reports after a false alarm. That takes the requester, or an admin other than the
+// principal whose credential may be stolen.
+func (v *View) MayWithdrawReport(p *lifecycle.Proposal, caller lifecycle.Owner) bool {
+	return v.tx().mayWithdrawReport(p, caller)
+}
+
+func (x *tx) mayWithdrawReport(p *lifecycle.Proposal, caller lifecycle.Owner) bool {
+	if (p.Status != lifecycle.ProposalRejected && p.Status != lifecycle.ProposalExpired) || len(x.unreported(p)) == 0 {
+		return false
+	}
+	return p.Owner().Same(caller) || (caller.Principal != p.Subject && denial(x.principal(caller.Principal), permission.TokenEdit, "") == "")
+}
+
 // PendingReports returns one pending report for each credential: that of its newest open proposal, or
-// else of its newest one. Withdrawing that one retracts the report. A rejection does not, because the
-// stolen credential may be an approver's.
+// else of its newest one. Withdrawn proposals do not count. Rejected ones do, because the stolen
+// credential may be an approver's.
 func (v *View) PendingReports() (reports []PendingReport) {
 	newest := map[lifecycle.Source]PendingReport{}
 	x := v.tx()
 	add := func(p *lifecycle.Proposal) bool {
+		if p.Status == lifecycle.ProposalWithdrawn {
+			return true
+		}
 		for _, report := range x.pendingReportsOf(p) {
 			use := report.Credential.UsedBy(p.Subject)
 			other := newest[use].Proposal
@@ -170,9 +187,7 @@ func (v *View) PendingReports() (reports []PendingReport) {
 		add(p)
 	}
 	for _, use := range slices.Sorted(maps.Keys(newest)) {
-		if newest[use].Proposal.Status != lifecycle.ProposalWithdrawn {
-			reports = append(reports, newest[use])
-		}
+		reports = append(reports, newest[use])
 	}
 	return reports
 }

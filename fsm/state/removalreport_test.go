@@ -185,11 +185,35 @@ func TestProposedReportIsNotForgotten(t *testing.T) {
 			f.ok(&command.ExpireProposals{IDs: []string{pid(1)}})
 		}, false, 1},
 		{"withdrawn", func(f *theft) { withdraw(f, 1) }, false, none},
-		{"rejected, then retracted", func(f *theft) {
+		{"rejected, then withdrawn", func(f *theft) {
 			reject(f)
+			withdraw(f, 1)
+		}, false, none},
+		{"expired and removed, then withdrawn by another admin", func(f *theft) {
+			expire(f)
+			f.ok(&command.ExpireProposals{IDs: []string{pid(1)}})
+			f.removeRoutinely()
+			f.ok(&command.WithdrawProposal{Proposal: pid(1)})
+		}, false, none},
+		{"rejected, and others try to withdraw it", func(f *theft) {
+			reject(f)
+			for _, actor := range []string{"dana", "alice", "lead"} {
+				if f.as(actor, &command.WithdrawProposal{Proposal: pid(1)}).OK() {
+					f.Errorf("%s can withdraw it", actor)
+				}
+			}
+		}, false, 1},
+		{"rejected, and the thief withdraws a duplicate", func(f *theft) {
+			reject(f)
+			f.mustAs("dana", f.opening(2, f.removal(f.credential)))
+			f.mustAs("dana", &command.WithdrawProposal{Proposal: pid(2)})
+		}, false, 1},
+		{"a duplicate is withdrawn, and the first expires", func(f *theft) {
 			f.proposeReport(2)
 			withdraw(f, 2)
-		}, false, none},
+			expire(f)
+			f.ok(&command.ExpireProposals{IDs: []string{pid(1)}})
+		}, false, 1},
 		{"a duplicate is withdrawn", func(f *theft) {
 			f.proposeReport(2)
 			withdraw(f, 2)
@@ -217,6 +241,7 @@ func TestProposedReportIsNotForgotten(t *testing.T) {
 			reject(f)
 			f.removeRoutinely()
 			f.ok(revokeSources(f.credential.UsedBy("dana")))
+			f.no(state.ProposalNotOpen, &command.WithdrawProposal{Proposal: pid(1)})
 		}, true, none},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -39,6 +39,9 @@ func describeApprovedReport(c *call, op *wire.Operation, done applied) {
 
 // pendingReportWarnings returns a warning for each credential that p calls compromised, until it is reported.
 func pendingReportWarnings(v *state.View, p *lifecycle.Proposal) (warnings []string) {
+	if p.Status == lifecycle.ProposalWithdrawn {
+		return nil
+	}
 	for _, report := range v.PendingReportsOf(p) {
 		message, hint := health.DescribePendingReport(v, report)
 		warnings = append(warnings, message+"; "+hint)
