@@ -48,7 +48,7 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 	if err != nil {
 		return nil, fmt.Errorf("look for revoked certificates: %w", err)
 	}
-	out := make([]RevokedCertificate, 0, len(found))
+	out, byName := make([]RevokedCertificate, 0, len(found)), nameSearches{}
 	for _, c := range found {
 		if c == nil {
 			continue
@@ -58,11 +58,11 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 			w.IssuerSubject = ca.Subject
 		}
 		if r := c.Revocation; r != nil && r.Reason.IsCompromise() && len(c.SPKIHash) > 0 {
-			if err := errors.Join(w.sameKey(v), w.findSuccessors(v), w.findBranches(v)); err != nil {
+			if err := errors.Join(w.sameKey(v), w.findSuccessors(v), w.findBranches(v, byName)); err != nil {
 				return nil, err
 			}
 		}
-		if err := w.findOtherValid(v); err != nil {
+		if err := w.findOtherValid(v, byName); err != nil {
 			return nil, err
 		}
 		if isCACertificate(c) {
@@ -92,17 +92,12 @@ func (w *RevokedCertificate) findSuccessors(v *state.View) error {
 
 // findBranches adds the renewals that findSuccessors misses. A certificate links only to its last
 // renewal, so the owner's renewal hides an earlier one by a thief. Both have the same first key.
-func (w *RevokedCertificate) findBranches(v *state.View) error {
-	names := w.Names()
-	if len(names) == 0 {
-		return nil
-	}
-	page, err := v.FindCertificates(state.CertQuery{Name: names[0], Requester: w.Requester, Issuer: w.Issuer, From: v.Clock(),
-		States: []lifecycle.CertState{lifecycle.CertIssued}, Limit: maxSameKey})
+func (w *RevokedCertificate) findBranches(v *state.View, byName nameSearches) error {
+	sameName, err := byName.find(v, w.Certificate)
 	if err != nil {
 		return fmt.Errorf("look for renewals with other keys: %w", err)
 	}
-	for _, c := range page.Certificates {
+	for _, c := range sameName {
 		if hasFirstKeyOf(c, w.Certificate) && !bytes.Equal(c.SPKIHash, w.SPKIHash) && !slices.Contains(w.Successors, c.Serial) {
 			w.Successors = append(w.Successors, c.Serial)
 		}

@@ -11,7 +11,7 @@ import (
 
 // findOtherValid sets OtherValid. Each of those certificates can get a new one with its key alone, so
 // revoking only the current file does not shut its holder out.
-func (w *RevokedCertificate) findOtherValid(v *state.View) error {
+func (w *RevokedCertificate) findOtherValid(v *state.View, byName nameSearches) error {
 	if w.Revocation == nil || isCACertificate(w.Certificate) || w.Instance != "" || w.Test || w.NodeTLS() || w.Profile == lifecycle.ProfileOCSP {
 		return nil // none of these renews with its own key
 	}
@@ -26,11 +26,11 @@ func (w *RevokedCertificate) findOtherValid(v *state.View) error {
 			return err
 		}
 		related = append(related, successors...)
-		siblings, err := findSiblings(v, w.Certificate, related)
+		sameName, err := byName.find(v, w.Certificate)
 		if err != nil {
-			return err
+			return fmt.Errorf("look for other renewals: %w", err)
 		}
-		related = append(related, siblings...)
+		related = append(related, findSiblings(w.Certificate, related, sameName)...)
 	}
 	for _, c := range related {
 		listed := slices.Contains(w.StillValid, c.Serial) || slices.Contains(w.Successors, c.Serial) || slices.Contains(w.OtherValid, c.Serial)
@@ -56,26 +56,44 @@ func followRenewals(v *state.View, c *lifecycle.Certificate, next func(*lifecycl
 	return found, nil
 }
 
-// findSiblings returns the valid certificates with the owner and the first name of c that the links
-// between renewals miss: those with the same key, and other renewals of c or of a certificate in linked.
-// A name alone is not enough, because the machines of a fleet can share it.
-func findSiblings(v *state.View, c *lifecycle.Certificate, linked []*lifecycle.Certificate) (found []*lifecycle.Certificate, err error) {
+// nameSearches caches the results of find for one view, because a fleet's certificates can share a name.
+type nameSearches map[nameSearch][]*lifecycle.Certificate
+
+type nameSearch struct {
+	name, requester string
+	issuer          lifecycle.KeyID
+}
+
+// find returns the valid certificates with the first name, the requester and the issuer of c.
+func (s nameSearches) find(v *state.View, c *lifecycle.Certificate) ([]*lifecycle.Certificate, error) {
 	names := c.Names()
 	if len(names) == 0 {
 		return nil, nil
 	}
+	search := nameSearch{name: names[0], requester: c.Requester, issuer: c.Issuer}
+	if found, ok := s[search]; ok {
+		return found, nil
+	}
 	page, err := v.FindCertificates(state.CertQuery{Name: names[0], Requester: c.Requester, Issuer: c.Issuer, From: v.Clock(),
 		States: []lifecycle.CertState{lifecycle.CertIssued}, Limit: maxSameKey})
 	if err != nil {
-		return nil, fmt.Errorf("look for other renewals: %w", err)
+		return nil, err
 	}
+	s[search] = page.Certificates
+	return page.Certificates, nil
+}
+
+// findSiblings returns the certificates in sameName with the owner of c that the links
+// between renewals miss: those with the same key, and other renewals of c or of a certificate in linked.
+// A name alone is not enough, because the machines of a fleet can share it.
+func findSiblings(c *lifecycle.Certificate, linked, sameName []*lifecycle.Certificate) (found []*lifecycle.Certificate) {
 	family := map[lifecycle.Serial]bool{c.Serial: true}
 	for _, member := range linked {
 		family[member.Serial] = true
 	}
 	// Serials begin with their time, so a certificate follows the one that it renews.
-	slices.SortFunc(page.Certificates, func(a, b *lifecycle.Certificate) int { return bytes.Compare(a.Serial[:], b.Serial[:]) })
-	for _, other := range page.Certificates {
+	oldestFirst := slices.SortedFunc(slices.Values(sameName), func(a, b *lifecycle.Certificate) int { return bytes.Compare(a.Serial[:], b.Serial[:]) })
+	for _, other := range oldestFirst {
 		renewsFamily := other.Replaces != nil && family[*other.Replaces]
 		sameKey := len(c.SPKIHash) > 0 && bytes.Equal(other.SPKIHash, c.SPKIHash)
 		if other.Owner().Same(c.Owner()) && (renewsFamily || sameKey || hasFirstKeyOf(other, c)) {
@@ -83,7 +101,7 @@ func findSiblings(v *state.View, c *lifecycle.Certificate, linked []*lifecycle.C
 			found = append(found, other)
 		}
 	}
-	return found, nil
+	return found
 }
 
 // hasFirstKeyOf reports whether renewals with other keys have led to c from the key of origin, or from
