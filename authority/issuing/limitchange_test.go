@@ -333,7 +333,7 @@ func TestMoveCannotKeepExclusionWithFlags(t *testing.T) {
 	c.createEdited("limited", "top", editPathLen(1), func(t *lifecycle.IssuerTerms) { t.Names.ExcludedDNS = []string{"db.test"} })
 	c.createEdited("web", "limited")
 	_, err := c.MoveIssuer(t.Context(), c.as("ada"), "web", "top")
-	wantError(t, err, "the excluded DNS names db.test")
+	wantError(t, err, "excludes the DNS names db.test")
 	if refusal, _ := errors.AsType[*authority.Refusal](err); !strings.Contains(refusal.Hint, "chancery apply") {
 		t.Errorf("hint = %q", refusal.Hint)
 	}

@@ -197,43 +197,49 @@ func (ca *CA) explainRefusal(trial *x509.Certificate, err error) error {
 
 // A Widening is something that one chain allows, and another one forbids.
 type Widening struct {
-	Kind LimitKind
-	What string // completes "it allows", as in "any DNS names, not only example.com"
+	Kind  LimitKind
+	What  string // completes "it allows", as in "any DNS names, not only example.com"
+	Limit string // completes "the other one", as in "permits only the DNS names example.com"
 }
 
 // WiderThan lists what the chain allows and before forbids.
 func (chain ChainLimits) WiderThan(before ChainLimits) (wider []Widening) {
-	add := func(kind LimitKind, format string, args ...any) {
-		wider = append(wider, Widening{kind, fmt.Sprintf(format, args...)})
+	add := func(kind LimitKind, limit, format string, args ...any) {
+		wider = append(wider, Widening{kind, fmt.Sprintf(format, args...), limit})
 	}
 	former := before.names()
 	for i, now := range chain.names() {
 		old := former[i]
 		gained := slices.DeleteFunc(slices.Clone(now.permitted), func(name string) bool { return now.excludes(name) || old.includes(name) })
+		permits := fmt.Sprintf("permits only the %s %s", old.name, listOrNone(old.permitted))
 		switch {
 		case old.limited && !now.limited:
-			add(LimitNames, "any %s, not only %s", now.name, listOrNone(old.permitted))
+			add(LimitNames, permits, "any %s, not only %s", now.name, listOrNone(old.permitted))
 		case len(gained) > 0:
-			add(LimitNames, "the %s %s, not only %s", now.name, strings.Join(gained, ", "), listOrNone(old.permitted))
+			add(LimitNames, permits, "the %s %s, not only %s", now.name, strings.Join(gained, ", "), listOrNone(old.permitted))
 		}
 		freed := slices.DeleteFunc(slices.Clone(old.excluded), func(name string) bool { return now.excludes(name) || !now.overlaps(name) })
 		if len(freed) > 0 {
-			add(LimitNames, "the excluded %s %s", now.name, strings.Join(freed, ", "))
+			names := now.name + " " + strings.Join(freed, ", ")
+			add(LimitNames, "excludes the "+names, "the excluded %s", names)
 		}
 	}
 	for _, old := range before {
 		if old.limitsOtherNames() && !slices.ContainsFunc(chain, old.hasConstraintsOf) {
-			add(LimitNames, "what CA %q forbids with name constraints of a kind that Chancery cannot write", old.Subject)
+			const constraints = "name constraints of a kind that Chancery cannot write"
+			add(LimitNames, "has "+constraints, "what CA %q forbids with %s", old.Subject, constraints)
 		}
 	}
 	purposes, limited := chain.Purposes()
-	if old, wasLimited := before.Purposes(); wasLimited && !limited {
-		add(LimitPurposes, "any purpose, not only %s", listOrNone(old))
+	old, wasLimited := before.Purposes()
+	permits := "permits only the purposes " + listOrNone(old)
+	if wasLimited && !limited {
+		add(LimitPurposes, permits, "any purpose, not only %s", listOrNone(old))
 	} else if gained := without(purposes, old); wasLimited && len(gained) > 0 {
-		add(LimitPurposes, "the purposes %s, not only %s", strings.Join(gained, ", "), listOrNone(old))
+		add(LimitPurposes, permits, "the purposes %s, not only %s", strings.Join(gained, ", "), listOrNone(old))
 	}
 	if now, old := chain.PathLen(), before.PathLen(); now > old {
-		add(LimitPathLen, "path length %d, not only %d", now, max(old, 0))
+		add(LimitPathLen, fmt.Sprintf("has path length %d", max(old, 0)), "path length %d, not only %d", now, max(old, 0))
 	}
 	return wider
 }

@@ -42,12 +42,14 @@ func CheckMove(g calimits.Graph, is *lifecycle.Issuer, parent lifecycle.KeyID) (
 		if is.Kind != lifecycle.ExternalIssuer {
 			inherited = inherited[1:] // its own limits already follow its settings
 		}
-		for _, w := range after[0].Limits().WiderThan(inherited) {
-			if w.Kind != pki.LimitPathLen {
-				return &Refusal{
-					Reason: fmt.Sprintf("below %s, %s would allow %s: moving it would drop that constraint", parent, is.Name, w.What),
-					Hint:   keepHint(is.Name, w.Kind, before[0].Limits()),
-				}, nil
+		for _, ca := range slices.Backward(inherited) { // the CAs below repeat the constraints of those above
+			for _, w := range after[0].Limits().WiderThan(pki.ChainLimits{ca}) {
+				if w.Kind != pki.LimitPathLen {
+					return &Refusal{
+						Reason: fmt.Sprintf("the CA certificate %q in the chain of %s %s, and moving it would drop that constraint", ca.Subject, is.Name, w.Limit),
+						Hint:   keepHint(is.Name, w.Kind, before[0].Limits()),
+					}, nil
+				}
 			}
 		}
 	}
