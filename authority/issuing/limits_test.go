@@ -241,14 +241,42 @@ func TestCARepeatsConstraintsOfItsParent(t *testing.T) {
 	if names := c.View().Issuer("plain").Names; !names.Empty() {
 		t.Errorf("the settings have the constraints %v", names)
 	}
+}
 
-	before := c.ca("plain")
-	c.resignRoot("root", permitting("corp.test", "more.test"))
-	if !slices.Equal(c.ca("plain").DER, before.DER) {
-		t.Error("the CA was re-signed")
+func TestWidenedRootReachesCAsBelowIt(t *testing.T) {
+	c := newCluster(t)
+	c.createWith("root", "", 2, permitting("corp.test"))
+	c.createWith("middle", "root", 1, withoutLimits)
+	c.createWith("plain", "middle", 0, withoutLimits)
+	c.createWith("own", "root", 0, permitting("corp.test"))
+	c.createWith("narrowed", "root", 0, withoutLimits)
+	c.createWith("repurposed", "root", 0, onlyFor("serverAuth"))
+	c.createWith("shortened", "root", 0, withoutLimits)
+	set := func(name lifecycle.KeyID, change settings) {
+		terms := c.View().Issuer(name).IssuerTerms
+		change(&terms)
+		c.log.Must(t, &command.SetIssuer{Issuer: name, Terms: terms})
 	}
-	for host, want := range map[string]string{"a.more.test": "chancery key rotate wide, then chancery key rotate plain", "a.none.test": "chancery issuer show plain"} {
-		_, err := c.live().issuing.Issue(t.Context(), c.orderFor("plain", host))
+	set("narrowed", permitting("eu.corp.test", "more.test"))
+	set("repurposed", onlyFor("serverAuth", "clientAuth"))
+	set("shortened", func(t *lifecycle.IssuerTerms) { t.CAValidity /= 2 })
+	earlier, before := c.issueFor("plain", "web.corp.test"), c.View()
+
+	c.run(3)
+	c.resignRoot("root", permitting("corp.test", "more.test"))
+	c.run(3)
+	if !c.serves(c.issueFor("plain", "a.more.test"), "root") || !c.serves(earlier, "root") {
+		t.Error("a chain of plain does not verify")
+	}
+	set("own", withoutLimits) // waits, although the root has the newer certificate
+	c.run(3)
+	for _, name := range []lifecycle.KeyID{"own", "narrowed", "repurposed", "shortened"} {
+		if !slices.Equal(c.ca(name).DER, before.CACerts(name)[0].DER) {
+			t.Errorf("%s was re-signed", name)
+		}
+	}
+	for host, want := range map[string]string{"a.more.test": "chancery key rotate narrowed", "a.none.test": "chancery issuer show narrowed"} {
+		_, err := c.live().issuing.Issue(t.Context(), c.orderFor("narrowed", host))
 		if refusal, ok := errors.AsType[*authority.Refusal](err); !ok || !strings.HasSuffix(refusal.Hint, want) {
 			t.Errorf("%s: got %#v, want the hint %q", host, err, want)
 		}

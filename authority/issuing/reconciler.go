@@ -53,7 +53,11 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 			}
 			for _, i := range v.PublicKeys(ver) {
 				have := v.CACert(is.Name, ver.Number, i.Node)
-				if i.Condition != lifecycle.Ready || !due(v, have, now) && !calimits.RootTooShort(v, is, have) {
+				if i.Condition != lifecycle.Ready {
+					continue
+				}
+				isDue := due(v, have, now) || calimits.RootTooShort(v, is, have)
+				if !isDue && !calimits.ParentWidened(v, is, have, now) {
 					continue
 				}
 				if ver.Withdrawn && have != nil && hasDistrustedAncestor(v, have) && !hasTrustedDescendant(v, have, now) {
@@ -66,6 +70,9 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 						}
 					}
 				} else if parent, rank := certifier(v, is.Parent, i, self, now); parent != nil && canImprove(v, have, parent) {
+					if !isDue && parent.KID != have.ParentKID {
+						continue // verifiers may not trust the parent's other key yet
+					}
 					tasks = append(tasks, Task{Kind: lifecycle.ProfileCA, Issuer: is, Instance: i, Parent: parent, Rank: rank})
 				}
 			}

@@ -23,6 +23,31 @@ func RootTooShort(v *state.View, is *lifecycle.Issuer, row *lifecycle.CACert) bo
 	return is.Kind == lifecycle.RootIssuer && row.Revocation == nil && row.NotAfter < row.NotBefore.Add(is.CAValidity) && v.Cluster().Format >= command.Format6
 }
 
+// ParentWidened reports whether an issuing CA's certificate repeats name constraints that the chain above
+// it has lost since. The cluster then re-signs it at once, unless its settings change another limit.
+func ParentWidened(v *state.View, is *lifecycle.Issuer, row *lifecycle.CACert, now lifecycle.Instant) bool {
+	if is.Kind != lifecycle.IssuingIssuer || row.Revocation != nil || row.Version < v.Key(is.Name).Active {
+		return false
+	}
+	// A later change of the issuer's own settings waits for its next certificate.
+	resigned := func(above *lifecycle.CACert) bool { return above.BoundAt > row.BoundAt && above.Rev > is.Rev }
+	if !slices.ContainsFunc(v.CAChain(row), resigned) {
+		return false
+	}
+	g := Graph{View: v, Now: now}
+	current, errCurrent := g.Chains(row)
+	next, errNext := g.WithSettings(is.Name).Chains(row)
+	if errCurrent != nil || errNext != nil {
+		return false // issuance reports an unreadable chain
+	}
+	// Apply accepts only a certificate that expires later, which it states in seconds.
+	if next[0].CAs[0].NotAfter < row.NotAfter.Add(lifecycle.Second) || next[0].Limits()[1:].CheckCA(&is.IssuerTerms) != nil {
+		return false
+	}
+	gained, lost := next[0].WiderThan(current[0]), current[0].WiderThan(next[0])
+	return len(gained) > 0 && len(lost) == 0 && !slices.ContainsFunc(gained, func(w pki.Widening) bool { return w.Kind != pki.LimitNames })
+}
+
 // WithSettings returns the graph in which the issuers have their next certificates too. It skips
 // empty names, and imported roots, whose limits never change.
 func (g Graph) WithSettings(issuers ...lifecycle.KeyID) Graph {

@@ -284,7 +284,7 @@ func (r Review) widensLater(issuer lifecycle.KeyID, all []difference, after cali
 		return nil
 	}
 	return []string{fmt.Sprintf("these CAs below %s keep the former name constraints until their own next certificate, and are widened then: %s. "+
-		"To get one sooner, run chancery key rotate NAME once %[1]s has its new one", issuer, names)}
+		"The cluster re-signs them once %[1]s is re-signed. If you rotate %[1]s instead, run chancery key rotate NAME for each", issuer, names)}
 }
 
 func describe(all []pki.Widening) string {
