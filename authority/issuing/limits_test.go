@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
@@ -280,6 +281,21 @@ func TestWidenedRootReachesCAsBelowIt(t *testing.T) {
 		if refusal, ok := errors.AsType[*authority.Refusal](err); !ok || !strings.HasSuffix(refusal.Hint, want) {
 			t.Errorf("%s: got %#v, want the hint %q", host, err, want)
 		}
+	}
+}
+
+func TestLoweredValidityDelaysRenewal(t *testing.T) {
+	c := newCluster(t)
+	c.createWith("root", "", 1, func(t *lifecycle.IssuerTerms) { t.CAValidity = 100 * lifecycle.Day })
+	terms, first := c.View().Issuer("root").IssuerTerms, c.ca("root")
+	terms.CAValidity = 10 * lifecycle.Day
+	c.log.Must(t, &command.SetIssuer{Issuer: "root", Terms: terms})
+	c.log.Pass(t, 60*24*time.Hour)
+	c.run(3) // fails if Apply rejects a certificate that expires earlier
+	c.log.Pass(t, 31*24*time.Hour)
+	c.run(3)
+	if c.ca("root").NotAfter <= first.NotAfter {
+		t.Error("the root was not renewed")
 	}
 }
 

@@ -107,7 +107,7 @@ func due(v *state.View, have *lifecycle.CACert, now lifecycle.Instant) bool {
 	if have == nil {
 		return true
 	}
-	return have.Revocation == nil && (now > calimits.RenewalAt(have) || v.ParentCARevoked(have) || v.SignedByFormerParent(have))
+	return have.Revocation == nil && (now > calimits.RenewalAt(v.Issuer(have.Issuer), have) || v.ParentCARevoked(have) || v.SignedByFormerParent(have))
 }
 
 // hasDistrustedAncestor reports whether a CA above ca was revoked, or its root was withdrawn.

@@ -12,9 +12,10 @@ import (
 )
 
 // RenewalAt returns when a CA certificate that the cluster signs is due for renewal. The next one has
-// the limits in the issuer's settings.
-func RenewalAt(row *lifecycle.CACert) lifecycle.Instant {
-	return row.NotBefore + (row.NotAfter-row.NotBefore)/2
+// the limits in the issuer's settings. It must expire later, so a lowered ca_validity can delay it.
+func RenewalAt(is *lifecycle.Issuer, row *lifecycle.CACert) lifecycle.Instant {
+	half := row.NotBefore + (row.NotAfter-row.NotBefore)/2
+	return max(half, row.NotAfter.Add(lifecycle.Second-is.CAValidity))
 }
 
 // RootTooShort reports whether a root's ca_validity was raised after its certificate was signed. The

@@ -35,7 +35,7 @@ func scheduleOf(v *state.View, is *lifecycle.Issuer, changed bool, now lifecycle
 		when:    fmt.Sprintf("with the next CA certificate of %s", is.Name),
 	}
 	if is.Kind == lifecycle.IssuingIssuer {
-		s.when += fmt.Sprintf(", which the cluster signs by itself after %s", calimits.RenewalAt(rows[0]))
+		s.when += fmt.Sprintf(", which the cluster signs by itself after %s", calimits.RenewalAt(is, rows[0]))
 	}
 	return s
 }
@@ -61,7 +61,7 @@ func rootSchedule(v *state.View, is *lifecycle.Issuer, row *lifecycle.CACert, ch
 	case changed:
 		return schedule{
 			warning: fmt.Sprintf("the new limits of %s take effect when it is re-signed, which happens by itself after %s, or when its validity is raised. To apply them now: %s",
-				is.Name, calimits.RenewalAt(row), resignHint(v, is, row)),
+				is.Name, calimits.RenewalAt(is, row), resignHint(v, is, row)),
 			when: fmt.Sprintf("once %s is re-signed", is.Name),
 		}
 	}
