@@ -284,6 +284,26 @@ func TestWidenedRootReachesCAsBelowIt(t *testing.T) {
 	}
 }
 
+func TestWidenedRootWithAnotherKeyLeavesCAsBelowIt(t *testing.T) {
+	c := newCluster(t)
+	c.createWith("root", "", 1, permitting("corp.test"))
+	c.createWith("corp", "root", 0, withoutLimits)
+	before := c.ca("corp")
+	c.run(3)
+	c.resignRoot("root", withoutLimits)
+	terms := c.View().Issuer("root").IssuerTerms
+	permitting("corp.test", "more.test")(&terms)
+	c.log.Must(t, &command.SetIssuer{Issuer: "root", Terms: terms})
+	must(c.RotateKey(t.Context(), c.as("ada"), "root", nil))
+	c.provision("root", 2, pkitest.Key(t))
+	c.log.Pass(t, 48*time.Hour)
+	c.log.Must(t, &command.ActivateVersion{Key: "root", Version: 2})
+	c.run(3)
+	if !slices.Equal(c.ca("corp").DER, before.DER) {
+		t.Error("corp has moved to a root that verifiers may not trust yet")
+	}
+}
+
 func TestLoweredValidityDelaysRenewal(t *testing.T) {
 	c := newCluster(t)
 	c.createWith("root", "", 1, func(t *lifecycle.IssuerTerms) { t.CAValidity = 100 * lifecycle.Day })
