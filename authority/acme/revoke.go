@@ -86,6 +86,9 @@ func (d *Service) Revoke(ctx context.Context, m Message) error {
 			return err
 		}
 		caller = s.caller()
+	} else if c.Instance != "" { // a code key signs any bytes for its signers, and so this request too
+		return refuse(Unauthorized, "the cluster signs with this key for others, so a signature does not prove that you have it: "+
+			"ask an operator to run chancery cert revoke %s --reason %s", serial, reason)
 	}
 	req, err := change(ctx, caller, s.payload)
 	if err != nil {

@@ -168,7 +168,11 @@ func revokeByACME(variable string) func(*reportCase) commandResult {
 		cert := r.decodePEM(r.readFile(r.vars[variable]))
 		if r.caller == byKeyHolder {
 			key := r.key().private
-			return r.acmeResult("revokeCert", r.acmeClient(key).RevokeCert(r.t.Context(), key, cert, acme.CRLReasonKeyCompromise))
+			result := r.acmeResult("revokeCert", r.acmeClient(key).RevokeCert(r.t.Context(), key, cert, acme.CRLReasonKeyCompromise))
+			if r.want == refused {
+				r.requireMatch("the refusal", result.text(), `chancery cert revoke \w+ --reason keyCompromise`)
+			}
+			return result
 		}
 		return r.acmeResult("revokeCert", r.acmeClient(r.acmeKey).RevokeCert(r.t.Context(), nil, cert, acme.CRLReasonKeyCompromise))
 	}
