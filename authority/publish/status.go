@@ -1,6 +1,8 @@
 package publish
 
 import (
+	"slices"
+
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -79,7 +81,7 @@ func KeyStatus(view *state.View, name lifecycle.KeyID, fresh bool) Status {
 	if v == nil {
 		return Status{Answer: absent(fresh), Key: name}
 	}
-	return versionStatus(v, fresh)
+	return wholeVersionStatus(view, v, fresh)
 }
 
 // VersionStatus returns the status of one version of a key.
@@ -88,7 +90,24 @@ func VersionStatus(view *state.View, name lifecycle.KeyID, number uint64, fresh 
 	if v == nil {
 		return Status{Answer: absent(fresh), Key: name, Version: number}
 	}
-	return versionStatus(v, fresh)
+	return wholeVersionStatus(view, v, fresh)
+}
+
+// wholeVersionStatus is versionStatus, except that a version is revoked while all of its published key pairs are.
+// That is final for each of them, but a node can still add another to the version.
+func wholeVersionStatus(view *state.View, v *lifecycle.Version, fresh bool) Status {
+	s := versionStatus(v, fresh)
+	published := slices.DeleteFunc(view.PublicKeys(v), func(i *lifecycle.Instance) bool { return i.PublishedAt == 0 })
+	unrevoked := func(i *lifecycle.Instance) bool { return i.Condition != lifecycle.InstanceBad }
+	if s.Answer == Revoked || len(published) == 0 || slices.ContainsFunc(published, unrevoked) {
+		return s
+	}
+	s.Answer, s.InTrustSet = Revoked, false
+	s.setRevocation(published[0].Revocation)
+	for _, i := range published[1:] {
+		s.useEarlierRevocation(i.Revocation)
+	}
+	return s
 }
 
 // absent returns the answer for a key that is not trusted in the View. An old View may not

@@ -84,6 +84,24 @@ func TestStatusOfOneInstance(t *testing.T) {
 	}
 }
 
+func TestVersionIsRevokedWithItsLastKeyPair(t *testing.T) {
+	f := newFixture(t)
+	f.active("k", lifecycle.ForCode, lifecycle.EdDSA)
+	stolenAt := f.Clock().At()
+	for n, node := range f.nodes {
+		if s := KeyStatus(f.View(), "k", true); s.Answer != Good {
+			t.Errorf("with %d revoked key pairs: %+v", n, s)
+		}
+		f.Must(t, &command.Revoke{Key: "k", Node: node, Reason: lifecycle.KeyCompromise, CompromisedSince: f.Clock().At()})
+		f.Clock().Advance(time.Minute)
+	}
+	for _, s := range []Status{KeyStatus(f.View(), "k", true), KeyStatus(f.View(), "k", false), VersionStatus(f.View(), "k", 1, true)} {
+		if s.Answer != Revoked || s.InTrustSet || s.Reason != lifecycle.KeyCompromise || s.CompromisedSince != stolenAt {
+			t.Errorf("with all key pairs revoked: %+v", s)
+		}
+	}
+}
+
 func TestStatusOfTheUnheardOf(t *testing.T) {
 	f := newFixture(t)
 	kids := f.active("k", lifecycle.ForCode, lifecycle.EdDSA)

@@ -62,7 +62,7 @@ func (c *call) kidStatus() error {
 		out.KID = wire.Text(kid)
 		if v := snap.Version(s.Key, s.Version); v != nil {
 			one := versionView(snap, v)
-			one.Status, one.InTrustSet, one.KIDs = string(s.Answer), s.InTrustSet, []string{kid}
+			one.Status, one.InTrustSet, one.KIDs, one.RevokedKIDs = string(s.Answer), s.InTrustSet, []string{kid}, nil
 			if one.Revocation == nil && s.Answer == publish.Revoked {
 				one.Revocation = &wire.Revocation{Reason: s.Reason, At: wire.Time(s.SinceAt), CompromisedSince: wire.Time(s.CompromisedSince)}
 			}
@@ -94,14 +94,18 @@ func (c *call) trustSet(snap ledger.Snapshot, out *wire.KeyStatus, key lifecycle
 }
 
 func versionView(snap ledger.Snapshot, v *lifecycle.Version) wire.VersionStatus {
-	out := wire.VersionStatus{Version: v.Number, State: v.State, Status: string(publish.VersionStatus(snap.View, v.Key, v.Number, snap.Fresh).Answer),
-		Since: wire.Time(v.SinceAt), InTrustSet: v.InTrustSet(), KIDs: []string{}}
+	s := publish.VersionStatus(snap.View, v.Key, v.Number, snap.Fresh)
+	out := wire.VersionStatus{Version: v.Number, State: v.State, Status: string(s.Answer), Since: wire.Time(v.SinceAt), InTrustSet: s.InTrustSet, KIDs: []string{}}
 	if r := v.Revocation; r != nil {
 		out.Revocation = &wire.Revocation{Reason: r.Reason, At: wire.Time(r.At), CompromisedSince: wire.Time(r.CompromisedSince), Index: r.Index}
 	}
 	for _, i := range snap.PublicKeys(v) {
-		if i.PublishedAt != 0 {
-			out.KIDs = append(out.KIDs, v.VerifierKID(i.KID))
+		if i.PublishedAt == 0 {
+			continue
+		}
+		out.KIDs = append(out.KIDs, v.VerifierKID(i.KID))
+		if i.Condition == lifecycle.InstanceBad && s.Answer != publish.Revoked {
+			out.RevokedKIDs = append(out.RevokedKIDs, v.VerifierKID(i.KID))
 		}
 	}
 	return out
@@ -186,7 +190,7 @@ func statusClaims(about wire.Statement, s publish.Status, out *wire.KeyStatus) *
 		c.ActiveVersion, c.TrustSetDigest = 0, ""
 	}
 	for _, v := range out.Versions {
-		c.Versions = append(c.Versions, wire.VersionClaims{Version: v.Version, Status: v.Status, KIDs: v.KIDs})
+		c.Versions = append(c.Versions, wire.VersionClaims{Version: v.Version, Status: v.Status, KIDs: v.KIDs, RevokedKIDs: v.RevokedKIDs})
 	}
 	return c
 }

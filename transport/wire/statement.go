@@ -74,6 +74,8 @@ type VersionClaims struct {
 	Version uint64   `json:"version"`
 	Status  string   `json:"status"`
 	KIDs    []string `json:"kids"`
+
+	RevokedKIDs []string `json:"revoked_kids,omitempty"` // as in VersionStatus
 }
 
 // TrustSetClaims is the payload of a signed trust set.

@@ -313,6 +313,9 @@ type VersionStatus struct {
 	InTrustSet bool            `json:"in_trust_set"`
 	Revocation *Revocation     `json:"revocation"`
 	KIDs       []string        `json:"kids"`
+
+	// RevokedKIDs lists the revoked ones among KIDs, unless the whole version is revoked.
+	RevokedKIDs []string `json:"revoked_kids,omitempty"`
 }
 
 // Health is the body of /livez and /readyz.

@@ -19,7 +19,10 @@ func newCmdKeyStatus() *cmdutil.Command {
 		Summary: "check whether a key can be trusted now",
 		Description: `
 			A node signs the response, and the command verifies that signature. The exit code is 5
-			for any status other than "good".`,
+			for any status other than "good".
+
+			If each node has its own key pair, a version is "revoked" once all of them are. If only some
+			are, the command warns. Check the key pair of a signature with --kid.`,
 		Examples: []string{"chancery key status ci"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("kid", "look up the key by `KID`, its full key ID, instead of by name"),
@@ -51,10 +54,25 @@ func keyStatus(s *cmdutil.Session) error {
 	if err != nil {
 		return cmdutil.VerificationError(err)
 	}
-	if err := s.Print(statusView(answer, cmp.Or(s.Arg(0), kid))); err != nil || answer.Good() {
+	if err := s.Print(statusView(answer, cmp.Or(s.Arg(0), kid))); err != nil {
 		return err
 	}
+	s.Warn(revokedKeyPairWarnings(answer))
+	if answer.Good() {
+		return nil
+	}
 	return cmdutil.CheckFailedf("not good: %s", answer.Status)
+}
+
+// revokedKeyPairWarnings lists the revoked key pairs of versions that are not revoked as a whole.
+func revokedKeyPairWarnings(a *client.Status) (warnings []string) {
+	for _, ver := range a.Versions {
+		for _, kid := range ver.RevokedKIDs {
+			warnings = append(warnings, fmt.Sprintf("key pair %s of version %d is revoked, and the status covers only the others: chancery key status --kid=%s",
+				output.ShortID(kid), ver.Version, kid))
+		}
+	}
+	return warnings
 }
 
 // verifiedStatus is the JSON output: the signed claims, the proof, and that this program has
