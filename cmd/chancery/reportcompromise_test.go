@@ -102,19 +102,20 @@ var reportRows = []reportRow{
 	{revokeSerial, byAuditor, refused, of(timestampKey)},
 	{revokeFile, byOperator, stopped, of(codeKey, timestampKey)},
 	{revokeFile, byAdmin, refused, of(issuingCA)}, // it lacks --ca-cert
-	{revokeCAFile, byAdmin, stopped, of(issuingCA, untrackedCA, crossSignedRoot)},
+	{revokeCAFile, byAdmin, stopped, of(issuingCA, untrackedCA)},
 	{revokeCAFile, byOperator, stopped, of(issuingCA)},
 	{revokeCAFile, byCertOperator, uncertified, of(issuingCA, untrackedCA)},
 	{revokeCAFile, byAuditor, refused, of(issuingCA)},
 	{revokeCAFile, byAdmin, refused, of(rootCA, externalCA)},     // no CA of the cluster can list it
-	{revokeCAFile, byCertOperator, refused, of(crossSignedRoot)}, // the key would keep signing
+	{revokeCAFile, byAdmin, refused, of(crossSignedRoot)}, // the key would keep signing
+	{revokeCAFile, byCertOperator, refused, of(crossSignedRoot)},
 	{byCommand("cert revoke $SERIAL --reason cACompromise"), byAdmin, stopped, of(issuingCA)},
 	{byCommand("cert revoke $SERIAL --reason superseded"), byAdmin, routine, of(codeKey)},
 	{revokeOneByAPI, byAdmin, stopped, of(codeKey)},
 	{revokeOneByAPI, byCertOperator, warned, of(codeKey)},
 	{acmeRevoke, byOperator, warned, of(codeKey)}, // an ACME account may revoke no key
 	{acmeRevoke, byCertOperator, warned, of(codeKey)},
-	{acmeRevoke, byKeyHolder, refused, of(importedCodeKey)}, // it acts as the requester, which is a node
+	{acmeRevoke, byKeyHolder, refused, of(importedCodeKey)}, // any signer of the key could send this
 	{acmeRevoke, byAuditor, refused, of(codeKey)},
 	{vaultRevoke, byAdmin, routine, of(codeKey)}, // Vault's API has no reasons
 	{vaultRevoke, byAdmin, refused, of(issuingCA)},
