@@ -106,8 +106,8 @@ var reportRows = []reportRow{
 	{revokeCAFile, byOperator, stopped, of(issuingCA)},
 	{revokeCAFile, byCertOperator, uncertified, of(issuingCA, untrackedCA)},
 	{revokeCAFile, byAuditor, refused, of(issuingCA)},
-	{revokeCAFile, byAdmin, refused, of(rootCA, externalCA)},     // no CA of the cluster can list it
-	{revokeCAFile, byAdmin, refused, of(crossSignedRoot)}, // the key would keep signing
+	{revokeCAFile, byAdmin, refused, of(rootCA, externalCA)}, // no CA of the cluster can list it
+	{revokeCAFile, byAdmin, refused, of(crossSignedRoot)},    // the key would keep signing
 	{revokeCAFile, byCertOperator, refused, of(crossSignedRoot)},
 	{byCommand("cert revoke $SERIAL --reason cACompromise"), byAdmin, stopped, of(issuingCA)},
 	{byCommand("cert revoke $SERIAL --reason superseded"), byAdmin, routine, of(codeKey)},
