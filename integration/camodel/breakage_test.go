@@ -34,11 +34,14 @@ func (c *certificate) reissued(terms lifecycle.IssuerTerms, notAfter time.Time) 
 	return next
 }
 
+// isImportedRoot reports whether a certificate stays as it is, whatever the settings of its issuer.
+func (c *certificate) isImportedRoot() bool { return c.isRoot() && c.key.outside != nil }
+
 // withSettings returns the chain that results once each issuer has a certificate with its settings.
 func (ch chain) withSettings() chain {
 	next := slices.Clone(ch)
 	for i, c := range ch {
-		if c.key.issuer != nil && !c.isCross() {
+		if c.key.issuer != nil && !c.isCross() && !c.isImportedRoot() {
 			next[i] = c.reissued(c.key.limitsWith(c.key.issuer.Terms), c.NotAfter)
 		}
 	}
@@ -55,11 +58,11 @@ func (ch chain) toEachRoot() []chain {
 }
 
 // afterSet replaces the certificates that an issuer's settings apply to. Servers go on presenting
-// those of intermediates, but verifiers load a root again. An imported root is never re-signed.
+// those of intermediates, but verifiers load a root again.
 func (w *world) afterSet(is *issuer, terms lifecycle.IssuerTerms) forecast {
 	return func(ch chain, isCurrent bool) []chain {
 		i := slices.IndexFunc(ch, func(c *certificate) bool { return c.key.issuer == is && !c.isCross() })
-		if i < 0 || (ch[i].isRoot() && ch[i].key.outside != nil) || (!ch[i].isRoot() && !isCurrent) {
+		if i < 0 || ch[i].isImportedRoot() || (!ch[i].isRoot() && !isCurrent) {
 			return nil
 		}
 		next := slices.Clone(ch)
@@ -77,14 +80,18 @@ func (w *world) afterMove(is, parent *issuer) forecast {
 		if i < 0 || !isCurrent {
 			return nil
 		}
-		terms := ch[i].key.limitsWith(is.Terms)
-		moved := ch[i].reissued(terms, w.clock.Now().Add(time.Duration(terms.CAValidity)*time.Millisecond))
+		moved := ch[i].reissued(ch[i].key.limitsWith(is.Terms), w.endOfNext(is))
 		return w.below(append(slices.Clone(ch[:i]), moved), parent.Name)
 	}
 }
 
-// below returns the chains that some CAs may get below the active version of an issuer. If that has no
-// usable certificate, its settings stand in for one.
+// endOfNext returns when a certificate expires that an issuer gets now, unless its parent's does first.
+func (w *world) endOfNext(is *issuer) time.Time {
+	return w.clock.Now().Add(time.Duration(is.Terms.CAValidity) * time.Millisecond)
+}
+
+// below returns the chains that some CAs may get below an issuer: with the certificates of its active
+// version, and with the next one that its settings lead to.
 func (w *world) below(cas chain, name string) (all []chain) {
 	parent := w.issuers[slices.IndexFunc(w.issuers, func(is *issuer) bool { return is.Name == name })]
 	for _, k := range w.keysOf(parent, 0) {
@@ -92,11 +99,9 @@ func (w *world) below(cas chain, name string) (all []chain) {
 			all = append(all, slices.Concat(cas, k.currentChain()).toEachRoot()...)
 		}
 	}
-	if slices.ContainsFunc(w.activeKeys(parent), w.mustIssue) {
-		return all
-	}
-	k := &caKey{name: name, issuer: parent, disturbed: true}
-	cas = append(slices.Clip(cas), (&certificate{name: name, key: k, signer: k}).reissued(k.limitsWith(parent.Terms), w.clock.Now()))
+	k := &caKey{name: name, issuer: parent, disturbed: true} // so that nothing is certain about it
+	next := &certificate{name: name, key: k, signer: k}
+	cas = append(slices.Clip(cas), next.reissued(k.limitsWith(parent.Terms), w.endOfNext(parent)))
 	if parent.Kind == lifecycle.IssuingIssuer {
 		return append(all, w.below(cas, parent.Parent)...)
 	}
@@ -123,6 +128,9 @@ func (w *world) predictBreakage(after forecast) map[string]breakage {
 	all := map[string]breakage{}
 	add := func(c *certificate, before chain, isCurrent, inUse bool) {
 		next := after(before, isCurrent)
+		if len(next) == 0 && !before.spoils(c) {
+			next = []chain{before} // settings that are not yet in effect may forbid it
+		}
 		for _, ch := range next {
 			name := ch.root().caName()
 			if !ch.spoils(c) && !ch.withSettings().spoils(c) {
@@ -132,7 +140,7 @@ func (w *world) predictBreakage(after forecast) map[string]breakage {
 				all[name] = breakage{map[*certificate]bool{}, map[*certificate]bool{}}
 			}
 			all[name].possible[c] = true
-			survives := func(other chain) bool { return other.root().caName() == name && !other.spoils(c) }
+			survives := func(other chain) bool { return other.root().caName() == name && w.inService(other) && !other.spoils(c) }
 			failsAlready := func(other chain) bool { return other.root().caName() == name && other.spoils(c) }
 			worked := inUse && w.inService(before) && !before.spoils(c) && !slices.ContainsFunc(before.toEachRoot(), failsAlready)
 			if worked && w.inService(ch) && !slices.ContainsFunc(next, survives) {

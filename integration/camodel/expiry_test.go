@@ -46,7 +46,7 @@ func (w *world) toRenew(ch chain) (certs chain) {
 		ownIntermediate := !c.isRoot() && c.key.issuer != nil
 		// A CA that signs no more needs no certificate, if what it has signed is replaced by then.
 		retired := ownIntermediate && !slices.Contains(w.activeKeys(c.key.issuer), c.key)
-		if retired && !firstExpiry(ch[:i].parsed()).After(c.NotAfter) {
+		if retired && (!firstExpiry(ch[:i].parsed()).After(c.NotAfter) || ch[i-1].isRenewedBefore(c.NotAfter)) {
 			continue
 		}
 		// The cluster has two thirds of the lifetime to renew what it has issued to its own issuers.
@@ -57,6 +57,12 @@ func (w *world) toRenew(ch chain) (certs chain) {
 		certs = append(certs, c)
 	}
 	return certs
+}
+
+// isRenewedBefore reports whether the cluster begins to replace a CA certificate by some time.
+func (c *certificate) isRenewedBefore(at time.Time) bool {
+	halfLife := c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 2)
+	return c.key.issuer != nil && c.key.issuer.Kind == lifecycle.IssuingIssuer && halfLife.Before(at)
 }
 
 func (w *world) expiresSoon(c *certificate) bool {

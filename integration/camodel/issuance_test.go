@@ -49,7 +49,7 @@ func (w *world) checkIssuance(is *issuer) {
 		profile = "unstored-"
 	}
 	var refusal error
-	var signed bool
+	var signed, mayIssue bool
 	keys := w.activeKeys(is)
 	if len(keys) == 0 {
 		return
@@ -64,7 +64,8 @@ func (w *world) checkIssuance(is *issuer) {
 			permitted = filter(orders, k.path().permits)
 			w.checkRefusal(k, profile)
 		}
-		if len(permitted) == 0 {
+		if len(permitted) == 0 { // the limits of its chain contradict each other
+			mayIssue = mayIssue || w.mustIssue(k)
 			continue
 		}
 		o := w.pickOrder(k, permitted)
@@ -82,7 +83,7 @@ func (w *world) checkIssuance(is *issuer) {
 	if signed && reported {
 		broken("cannot-issue-false", "%s issues, but status reports issuer_cannot_issue", is)
 	}
-	if !signed && refusal != nil && !reported {
+	if !signed && !mayIssue && refusal != nil && !reported {
 		broken("cannot-issue-missing", "status does not report that %s refuses: %v", is, refusal)
 	}
 }
