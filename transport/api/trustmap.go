@@ -119,7 +119,7 @@ func (m *trustMapper) addChain(n *wire.TrustNode, k *lifecycle.Key) error {
 		issuer = is.Name
 		n.IssuerKind, n.Parent = is.Kind, string(is.Parent)
 	}
-	var expiries []lifecycle.Instant
+	var expiries, expired []lifecycle.Instant
 	for _, i := range m.snap.Instances(k.ID, k.Active) {
 		if i.Certificate != nil {
 			expiries = append(expiries, i.Certificate.NotAfter)
@@ -129,7 +129,13 @@ func (m *trustMapper) addChain(n *wire.TrustNode, k *lifecycle.Key) error {
 		if chain := m.snap.CAChain(ca); n.Parent == "" && len(chain) > 1 { // an imported CA has no assigned parent
 			n.Parent = string(chain[1].Issuer)
 		}
-		if ca.Version != k.Active || !m.snap.HasValidChain(ca, m.now()) {
+		if ca.Version != k.Active {
+			continue
+		}
+		if !m.snap.HasValidChain(ca, m.now()) {
+			if m.now() > ca.NotAfter && m.snap.RevokedInChain(ca) == nil && len(m.snap.CASigners(ca)) > 0 {
+				expired = append(expired, report.ChainEnd(m.snap.View, ca)) // another node's certificate must not hide it
+			}
 			continue
 		}
 		expiries = append(expiries, ca.FirstExpiry(m.now()), report.ChainEnd(m.snap.View, ca))
@@ -139,7 +145,7 @@ func (m *trustMapper) addChain(n *wire.TrustNode, k *lifecycle.Key) error {
 		}
 	}
 	if len(expiries) > 0 {
-		n.ExpiresAt = wire.Time(slices.Min(expiries))
+		n.ExpiresAt = wire.Time(slices.Min(append(expiries, expired...)))
 	}
 	above, err := m.snap.ReadChainIssuers(issuer, m.now())
 	for _, name := range above {
