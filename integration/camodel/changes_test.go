@@ -224,7 +224,7 @@ func inheritedTerms(terms lifecycle.IssuerTerms, from path) lifecycle.IssuerTerm
 	return terms
 }
 
-// moveBelow requires that a move lets no key issue what it could not before. The settings of an
+// moveBelow requires that a move gives no key a name or purpose that it lacked. The settings of an
 // issuer that the cluster certifies count too, because they would apply without the move.
 func (w *world) moveBelow(is, parent *issuer) bool {
 	before := map[*caKey][]path{}
@@ -260,7 +260,15 @@ func (w *world) moveBelow(is, parent *issuer) bool {
 		if before[c.key] == nil {
 			continue
 		}
-		if more := c.key.path().beyond(before[c.key]...); more != "" {
+		// A move may shorten a chain, or leave a root with a short path length, but must then say so.
+		if more := c.key.path().beyond(before[c.key]...); more != "" && !slices.ContainsFunc(said.result, saysWidens.MatchString) {
+			broken("move-widens", "%s can issue %s, but the move has only the warnings %q", is, more, said.result)
+		}
+		var former []path
+		for _, p := range before[c.key] {
+			former = append(former, p.ofAnyLength())
+		}
+		if more := c.key.path().ofAnyLength().beyond(former...); more != "" {
 			broken("move-widens", "with the chain %v, %s can issue %s, which it could not before the move", c.key.currentChain(), is, more)
 		}
 	}

@@ -190,6 +190,16 @@ func (p path) pathLen() int {
 	return n
 }
 
+// ofAnyLength returns the path with only its limits on names and purposes.
+func (p path) ofAnyLength() (next path) {
+	for _, ca := range p {
+		unlimited := *ca
+		unlimited.MaxPathLen = -1
+		next = append(next, &unlimited)
+	}
+	return next
+}
+
 // beyond describes something that p permits and none of the others does, or returns "".
 func (p path) beyond(others ...path) string {
 	permitted := filter(orders, p.permits)

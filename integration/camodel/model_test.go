@@ -102,21 +102,22 @@ func TestCAModel(t *testing.T) {
 	}
 }
 
-// TestRareHistories runs the seeds of the long target that have found a disagreement, with CAs that are alike.
+// TestRareHistories runs the seeds of the long target that have found a disagreement.
 func TestRareHistories(t *testing.T) {
-	for name, seed := range map[string]int{
-		"newest chain expires before an earlier one":     521,
-		"compromised outside CA in one chain":            796,
-		"certificate that was renewed twice":             5224,
-		"release below a lost CA key":                    6599,
-		"expired binding between two others":             6833,
-		"replaced cross-signer":                          8664,
-		"cross-certificate after a report":               8671,
-		"withdrawn root with a failed cross-certificate": 9408,
+	for name, s := range map[string]scenario{
+		"newest chain expires before an earlier one":     {seed: 521},
+		"compromised outside CA in one chain":            {seed: 796},
+		"certificate that was renewed twice":             {seed: 5224},
+		"release below a lost CA key":                    {seed: 6599},
+		"expired binding between two others":             {seed: 6833},
+		"replaced cross-signer":                          {seed: 8664},
+		"cross-certificate after a report":               {seed: 8671},
+		"withdrawn root with a failed cross-certificate": {seed: 9408},
+		"expired certificate of one node":                {seed: 981, varied: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if r := play(t, scenario{seed: seed}, historyOf(seed)); r.violation != nil {
-				t.Errorf("seed %d breaks %s", seed, r)
+			if r := play(t, s, s.history()); r.violation != nil {
+				t.Errorf("seed %d breaks %s", s.seed, r)
 			}
 		})
 	}
