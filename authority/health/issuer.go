@@ -17,13 +17,17 @@ func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 	problems := c.lostCAProblems()
 	validity := newFailureValidity(c.View, c.Now)
 	for _, ca := range c.View.CACerts("") {
-		if c.Now > ca.NotAfter {
+		expired := c.Now > ca.NotAfter
+		if expired && c.Now > c.View.CertTally(ca.KID).LastNotAfter { // those with an earlier chain may outlast it
 			continue
 		}
 		if d := validity.failedLink(ca); d != nil && dependents.hasUnrenewed(validity, ca, chainHasFailed) {
 			problems = append(problems, unverifiable(ca, d, c.reissueHint(d.CA)))
 		} else {
 			problems = append(problems, validity.originalChainProblems(ca, dependents)...)
+		}
+		if expired {
+			continue
 		}
 		problems = append(problems, c.pendingParentCRLs(ca)...)
 		if !c.View.NeedsRevocationData(ca, c.Now) {
