@@ -114,6 +114,7 @@ func TestRareHistories(t *testing.T) {
 		"cross-certificate after a report":               {seed: 8671},
 		"withdrawn root with a failed cross-certificate": {seed: 9408},
 		"expired certificate of one node":                {seed: 981, varied: true},
+		"leaf that outlasts its CA's newest certificate": {seed: 1138, varied: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if r := play(t, s, s.history()); r.violation != nil {
