@@ -34,8 +34,12 @@ func earlierChain(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) []
 		}
 		for _, link := range slices.Backward(links) {
 			earlier := unexpiredCertificates(link, now)
-			if earlier != nil && link.Signer == nil && bytes.Equal(subjectOf(earlier[0]), subjectOf(row.DER)) {
+			switch {
+			case earlier == nil || !bytes.Equal(subjectOf(earlier[0]), subjectOf(row.DER)):
+			case link.Signer == nil:
 				return append(below, earlier...)
+			case !chainExpired(v, link.Signer, now): // the former parent is in the cluster
+				return slices.Concat(below, earlier, state.ChainCertificates(v.CAChain(link.Signer)))
 			}
 		}
 		return nil
