@@ -140,7 +140,14 @@ func (w *world) predictBreakage(after forecast) map[string]breakage {
 				all[name] = breakage{map[*certificate]bool{}, map[*certificate]bool{}}
 			}
 			all[name].possible[c] = true
-			survives := func(other chain) bool { return other.root().caName() == name && w.inService(other) && !other.spoils(c) }
+			// The key pairs of a parent may be below different roots, and any of them may sign.
+			survives := func(other chain) bool {
+				sameKind := slices.ContainsFunc(other, (*certificate).isCross) == slices.ContainsFunc(ch, (*certificate).isCross)
+				if other.root().caName() != name {
+					return sameKind && w.inService(other)
+				}
+				return w.inService(other) && !other.spoils(c)
+			}
 			failsAlready := func(other chain) bool { return other.root().caName() == name && other.spoils(c) }
 			worked := inUse && w.inService(before) && !before.spoils(c) && !slices.ContainsFunc(before.toEachRoot(), failsAlready)
 			if worked && w.inService(ch) && !slices.ContainsFunc(next, survives) {
