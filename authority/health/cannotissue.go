@@ -40,6 +40,19 @@ func (p *problems) cannotIssue() {
 	}
 }
 
+// hasWorkingKeyPair reports whether a running node can issue valid certificates for an issuer.
+func (c Cluster) hasWorkingKeyPair(name lifecycle.KeyID) bool {
+	for _, h := range c.Signers(name, c.View.Key(name).Active) {
+		if h.State != Running || c.View.CACertByKID(h.Instance.KID) == nil {
+			continue
+		}
+		if defect, _ := c.certificateDefect(c.View.Issuer(name), h.Instance); defect == "" {
+			return true
+		}
+	}
+	return false
+}
+
 // certificateDefect returns what is wrong with the CA certificate of an active instance, and a hint.
 func (c Cluster) certificateDefect(is *lifecycle.Issuer, i *lifecycle.Instance) (cause, next string) {
 	ca := c.View.CACert(is.Name, i.Version, i.Node)

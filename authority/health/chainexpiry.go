@@ -50,7 +50,7 @@ func (p *problems) expiringChains(asProblems bool) {
 			}
 			seen[e.Name] = true
 			reported = append(reported, e)
-			cannotIssue := stopsIssuance && p.Now > e.Due // issuer_cannot_issue has taken over
+			cannotIssue := stopsIssuance && p.Now > e.Due && !p.hasWorkingKeyPair(issuer) // issuer_cannot_issue has taken over
 			if stopsIssuance == asProblems && !cannotIssue {
 				p.record(p.chainExpiring(e, issuer), e.Name, "")
 			}
@@ -138,6 +138,8 @@ func (c Cluster) chainExpiring(e report.CAExpiry, dependent lifecycle.KeyID) Pro
 	p.Message = what + " " + c.expiry(e.Due)
 	if c.Now <= e.Due {
 		p.Message += ": " + effect
+	} else if dependent != "" {
+		p.Message += fmt.Sprintf(": %s issues only with its key pairs that have another chain, and not with those that depend on %s", dependent, caName(e.CA))
 	}
 	return p
 }

@@ -115,6 +115,7 @@ func TestRareHistories(t *testing.T) {
 		"withdrawn root with a failed cross-certificate": {seed: 9408},
 		"expired certificate of one node":                {seed: 981, varied: true},
 		"leaf that outlasts its CA's newest certificate": {seed: 1138, varied: true},
+		"expired chain of one node, and its responders":  {seed: 1478, varied: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if r := play(t, s, s.history()); r.violation != nil {
