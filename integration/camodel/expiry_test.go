@@ -175,7 +175,7 @@ func (w *world) checkLateRenewals(late []wire.DueRenewal) {
 	for _, r := range late {
 		reported := slices.ContainsFunc(w.problems, func(p wire.Problem) bool {
 			if p.Code == "issuer_cannot_issue" {
-				return r.Due.Time().Before(w.clock.Now())
+				return r.Due.Time().Before(w.clock.Now()) || (p.Subject == r.Name && w.chainHasExpired(r))
 			}
 			earlier := p.Subject == r.Name && p.Deadline <= r.Due
 			return slices.Contains(expiryProblems, p.Code) && (earlier || strings.Contains(p.Message, r.Due.String()))
@@ -184,6 +184,13 @@ func (w *world) checkLateRenewals(late []wire.DueRenewal) {
 			broken("late-unreported", "status does not report the late renewal %v", r)
 		}
 	}
+}
+
+// chainHasExpired reports whether a renewal is that of a key whose chain has expired above it. Status
+// reports only the first date of a chain.
+func (w *world) chainHasExpired(r wire.DueRenewal) bool {
+	k := w.keyByKID(string(r.ID))
+	return k != nil && w.clock.Now().After(firstExpiry(k.path()))
 }
 
 // endOf returns until when a leaf verifies with the chain that came with it, if nothing is revoked. ok is
