@@ -2,6 +2,7 @@ package limitchange
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/internal/calimits"
@@ -25,7 +26,7 @@ func scheduleOf(v *state.View, is *lifecycle.Issuer, changed bool, now lifecycle
 		return schedule{}
 	}
 	if is.Kind == lifecycle.RootIssuer {
-		return rootSchedule(v, is, rows[len(rows)-1], changed)
+		return earliestRootSchedule(v, is, rows, changed)
 	}
 	if !changed {
 		return schedule{}
@@ -36,6 +37,19 @@ func scheduleOf(v *state.View, is *lifecycle.Issuer, changed bool, now lifecycle
 	}
 	if is.Kind == lifecycle.IssuingIssuer {
 		s.when += fmt.Sprintf(", which the cluster signs by itself after %s", calimits.RenewalAt(is, rows[0]))
+	}
+	return s
+}
+
+// earliestRootSchedule prefers a version that is re-signed at once to one that is re-signed later, and
+// otherwise the newest. The cluster re-signs an earlier version too, for as long as verifiers trust it.
+func earliestRootSchedule(v *state.View, is *lifecycle.Issuer, rows []*lifecycle.CACert, changed bool) schedule {
+	s := rootSchedule(v, is, rows[len(rows)-1], changed)
+	for _, row := range slices.Backward(rows[:len(rows)-1]) {
+		earlier := rootSchedule(v, is, row, changed)
+		if (earlier.atOnce && !s.atOnce) || (earlier.when != "" && s.when == "") {
+			s = earlier
+		}
 	}
 	return s
 }
