@@ -32,10 +32,11 @@ func (v *Validity) CheckLimits(cert *lifecycle.Certificate, der []byte) LimitChe
 	}
 	current, errCurrent := v.chainsOf(v.oneChain(ca, v.currentLink))
 	delivered, errDelivered := v.DeliveredLimits(ca, cert)
-	if err := cmp.Or(errCurrent, errDelivered); err != nil {
+	successors, errSuccessors := v.successorChains(ca, cert)
+	if err := cmp.Or(errCurrent, errDelivered, errSuccessors); err != nil {
 		return LimitCheck{Warning: fmt.Sprintf("the limits of the CAs above it are unknown: run chancery issuer show %s", ca.Issuer)}
 	}
-	if !slices.ContainsFunc(slices.Concat(current, delivered), func(c calimits.Chain) bool { return c.Limits().Restricts() }) {
+	if !slices.ContainsFunc(slices.Concat(current, delivered, successors), func(c calimits.Chain) bool { return c.Limits().Restricts() }) {
 		return LimitCheck{} // without reading the certificate
 	}
 	claims := calimits.ClaimsOf(view, cert, der)
@@ -56,10 +57,39 @@ func (v *Validity) CheckLimits(cert *lifecycle.Certificate, der []byte) LimitChe
 		reported = append(reported, violation.Limit)
 		warnings = append(warnings, describeViolation(chain, violation, isDelivered))
 	}
+	if violation := commonViolation(successors, claims); violation != nil && !slices.Contains(reported, violation.Limit) {
+		warnings = append(warnings, "its issuer's current key cannot renew it, because "+violation.Limit)
+	}
 	if len(warnings) == 0 {
 		return LimitCheck{}
 	}
 	return LimitCheck{Warning: fmt.Sprintf("%s. To see the chain, run chancery issuer show %s", strings.Join(warnings, "; "), ca.Issuer)}
+}
+
+// successorChains returns the direct chains of the keys that issue in place of ca, as after a rotation.
+// It returns none while ca issues, and for a certificate that the cluster renews itself.
+func (v *Validity) successorChains(ca *lifecycle.CACert, cert *lifecycle.Certificate) (direct []calimits.Chain, err error) {
+	if v.cluster.issues(ca) || followsCurrentChain(cert) {
+		return nil, nil
+	}
+	for _, successor := range v.issuingCAs(ca.Issuer) {
+		chains, err := v.chainsOf(v.oneChain(successor, v.currentLink))
+		if err != nil {
+			return nil, err
+		}
+		direct = append(direct, chains[0])
+	}
+	return direct, nil
+}
+
+// commonViolation returns a limit that the claims exceed, unless one of the chains may allow them.
+func commonViolation(chains []calimits.Chain, claims *pki.Claims) (violation *pki.Violation) {
+	for _, chain := range chains {
+		if violation = chain.Check(claims); violation == nil || violation.Uncertain {
+			return nil
+		}
+	}
+	return violation
 }
 
 // DeliveredLimits returns the chain that came with a certificate of ca, and the one through the

@@ -221,6 +221,20 @@ func TestNarrowerCurrentChainOnlyWarns(t *testing.T) {
 	c.checkLimits(inside, "", "")
 }
 
+func TestRotationWithNarrowerLimitsWarns(t *testing.T) {
+	c := newCluster(t)
+	c.createWith("root", "", 1, withoutLimits)
+	c.createWith("corp", "root", 0, withoutLimits)
+	outside, inside := c.issueFor("corp", "db.other.test"), c.issueFor("corp", "web.corp.test")
+	c.setWarnings("corp", editDNS("corp.test"))
+	must(c.RotateKey(t.Context(), c.as("ada"), "corp", nil))
+	c.provision("corp", 2, pkitest.Key(t))
+	c.checkLimits(outside, "", "")
+	c.log.Must(t, &command.ActivateVersion{Key: "corp", Version: 2, Early: true, Comment: "test"})
+	c.checkLimits(outside, "", "its issuer's current key cannot renew it")
+	c.checkLimits(inside, "", "")
+}
+
 func TestCARepeatsConstraintsOfItsParent(t *testing.T) {
 	c := newCluster(t)
 	c.createWith("root", "", 2, func(t *lifecycle.IssuerTerms) {

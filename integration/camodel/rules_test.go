@@ -240,9 +240,16 @@ func (w *world) checkStatusWarning(l *leaf, warning string) {
 		}
 		w.done["status-warning"] = true
 	}
-	if warning != "" && !l.forbiddenBy(direct.toRoot()) && !l.forbiddenBy(l.signer.currentChain()) {
+	if warning != "" && !l.forbiddenBy(direct.toRoot()) && !l.forbiddenBy(l.signer.currentChain()) && !w.forbiddenByActiveKey(l) {
 		broken("status-warning-false", "every root permits %s, but its status has the warning %q", l.describe(), warning)
 	}
+}
+
+// forbiddenByActiveKey reports whether the chain of a key that would renew the leaf forbids it.
+func (w *world) forbiddenByActiveKey(l *leaf) bool {
+	return l.signer.issuer != nil && slices.ContainsFunc(w.keysOf(l.signer.issuer, 0), func(k *caKey) bool {
+		return k.inState(lifecycle.Active) && k.current != nil && l.forbiddenBy(k.currentChain())
+	})
 }
 
 // forbiddenBy reports whether the CAs of a direct chain forbid the leaf, or those of a cross-signer.
