@@ -159,20 +159,32 @@ func setIssuer(s *cmdutil.Session) error {
 		return cmdutil.Usagef("nothing to change: see chancery issuer set --help")
 	}
 	set := cmdutil.WithName(s, (*client.Client).SetIssuer, *terms)
-	var opts []client.Option
+	opts := operation.WaitOptions(s, s.String("wait"))
 	if terms.Names != nil || terms.ACMEChallenges != nil { // they contain values from the read
 		opts = append(opts, client.BasedOn(is))
 	}
-	return operation.RunWithWarnings(s, set, removedConstraints(is.Terms.Names, terms.Names), opts...)
+	op, err := cmdutil.Call(s, set, opts...)
+	var warnings []string
+	if op == nil || !slices.ContainsFunc(op.Warnings, describesWidening) {
+		warnings = removedConstraints(is, terms.Names)
+	}
+	return operation.FinishWithWarnings(s, op, err, warnings)
 }
+
+// describesWidening recognizes the warning of a server that has compared the issuer's whole chain.
+func describesWidening(warning string) bool { return strings.HasPrefix(warning, "this change widens ") }
 
 // removedConstraints returns a warning for each constraint that after removes. A nil after
 // changes nothing.
-func removedConstraints(before lifecycle.NameConstraints, after *lifecycle.NameConstraints) (warnings []string) {
+func removedConstraints(is *wire.Issuer, after *lifecycle.NameConstraints) (warnings []string) {
 	if after == nil {
 		return nil
 	}
-	const format = "this change removes the restriction to %s: new CA certificates will permit any %s that is not excluded"
+	before := is.Terms.Names
+	format := "this change removes the restriction to %s: new CA certificates will permit any %s that is not excluded"
+	if is.Kind != lifecycle.RootIssuer {
+		format += ", within the limits of the CAs above it"
+	}
 	if len(before.PermittedDNS) > 0 && len(after.PermittedDNS) == 0 {
 		warnings = append(warnings, fmt.Sprintf(format, strings.Join(before.PermittedDNS, ", "), "DNS name"))
 	}

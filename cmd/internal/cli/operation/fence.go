@@ -23,8 +23,13 @@ func RunFenced(s *cmdutil.Session, do cmdutil.Request[*wire.Operation], o ...cli
 
 // RunWithWarnings is like RunAndWait, and adds warnings to the operation that it prints.
 func RunWithWarnings(s *cmdutil.Session, do cmdutil.Request[*wire.Operation], warnings []string, o ...client.Option) error {
+	op, err := cmdutil.Call(s, do, append(WaitOptions(s, s.String("wait")), o...)...)
+	return FinishWithWarnings(s, op, err, warnings)
+}
+
+// FinishWithWarnings is RunWithWarnings for a change that has been sent.
+func FinishWithWarnings(s *cmdutil.Session, op *wire.Operation, err error, warnings []string) error {
 	level := s.String("wait")
-	op, err := cmdutil.Call(s, do, append(WaitOptions(s, level), o...)...)
 	err = FinishWith(s, func(op *wire.Operation) error {
 		op.Warnings = cmdutil.MergeWarnings(op.Warnings, warnings)
 		return Print(s, op)

@@ -157,3 +157,20 @@ func TestHarmlessEmptyFlagsReachTheNode(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedConstraintWarnsOnce(t *testing.T) {
+	issuer := wire.Issuer{Kind: lifecycle.IssuingIssuer, Terms: lifecycle.IssuerTerms{Names: lifecycle.NameConstraints{PermittedDNS: []string{"n.test"}}}}
+	const widens = "this change widens c: it will permit the DNS names m.test, not only n.test"
+	for want, fromServer := range map[string][]string{widens: {widens}, "within the limits of the CAs above it": nil} {
+		got := clitest.Run(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				clitest.Respond(w, issuer)
+				return
+			}
+			clitest.Respond(w, wire.Operation{Reached: wire.Committed, Complete: true, Committed: &wire.Reached{At: 1}, Warnings: fromServer})
+		}, "issuer set c --permit-dns none")
+		if !strings.Contains(got.Stdout, want) || strings.Count(got.Stdout, "will permit") != 1 {
+			t.Errorf("got %+v, want only the warning %q", got, want)
+		}
+	}
+}
