@@ -179,6 +179,29 @@ func TestCrossSignWithStricterRoot(t *testing.T) {
 	}
 }
 
+func TestCrossSignGivesEachReason(t *testing.T) {
+	c := newCluster(t)
+	c.createEdited("old", "")
+	c.createEdited("corp", "old")
+	c.createEdited("new", "", editPathLen(2), editDNS("corp.test"), editPurposes("clientAuth"))
+	c.issueHost("corp", "web.corp.test")
+	c.issueHost("corp", "db.other.test")
+	warnings := c.crossWarnings("old", "new")
+	matchWarnings(t, warnings, "stricter", "reject 2 unexpired certificates.*web.corp.test of corp: the extended key usage")
+	matchWarnings(t, warnings, "stricter", "db.other.test of corp: [^;]*corp.test")
+}
+
+func TestNamesOutsideParentWarn(t *testing.T) {
+	c := newCluster(t)
+	c.createEdited("root", "", editDNS("in.test"), func(t *lifecycle.IssuerTerms) { t.Names.ExcludedDNS = []string{"hr.in.test"} })
+	const outside = "permit the DNS names out.test, but the CAs above it permit only in.test"
+	matchWarnings(t, must(c.requestCA("ada", "half", "root", editDNS("x.in.test", "out.test"))).Warnings, outside)
+	matchWarnings(t, must(c.requestCA("ada", "hr", "root", editDNS("hr.in.test"))).Warnings, "hr.in.test, but the CAs above it exclude those")
+	matchWarnings(t, must(c.requestCA("ada", "inside", "root", editDNS("x.in.test"))).Warnings)
+	c.createEdited("web", "root", editDNS("x.in.test"))
+	matchWarnings(t, c.setWarnings("web", editDNS("x.in.test", "out.test")), outside, "take effect")
+}
+
 func TestCrossSignComparesOtherLimits(t *testing.T) {
 	c := newCluster(t)
 	c.createEdited("new", "", editPathLen(2), editPurposes("serverAuth"))

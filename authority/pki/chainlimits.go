@@ -269,6 +269,28 @@ func (chain ChainLimits) Contradictions() (kinds []string) {
 	return kinds
 }
 
+// Unmet describes the permitted names of a CA that the chain above it forbids, in whole or in part.
+func (chain ChainLimits) Unmet(below lifecycle.NameConstraints) (unmet []string) {
+	sets := chain.names()
+	for i, kind := range constraintKinds(below) {
+		var outside, excluded []string
+		for _, name := range kind.permitted {
+			if !sets[i].includes(name) {
+				outside = append(outside, name)
+			} else if sets[i].excludes(name) {
+				excluded = append(excluded, name)
+			}
+		}
+		if len(outside) > 0 {
+			unmet = append(unmet, fmt.Sprintf("the %s %s, but the CAs above it permit only %s", kind.name, strings.Join(outside, ", "), listOrNone(sets[i].permitted)))
+		}
+		if len(excluded) > 0 {
+			unmet = append(unmet, fmt.Sprintf("the %s %s, but the CAs above it exclude those", kind.name, strings.Join(excluded, ", ")))
+		}
+	}
+	return unmet
+}
+
 // Names returns name constraints that allow what the whole chain does. A certificate cannot have an
 // empty list of permitted names, so for a kind in Contradictions it returns those of the lowest CA.
 func (chain ChainLimits) Names() lifecycle.NameConstraints {

@@ -84,10 +84,9 @@ func (n narrowing) rejection(cert *lifecycle.Certificate, claims *pki.Claims) *p
 
 // A loss has the certificates that one root would reject.
 type loss struct {
-	count   int
-	partial int // those of count that stay valid for another purpose
-	example *lifecycle.Certificate
-	reason  string // why example is rejected
+	count    int
+	partial  int                      // those of count that stay valid for another purpose
+	examples map[pki.LimitKind]string // a certificate and why it is rejected, for each kind of limit
 }
 
 // A counter counts the certificates that a change breaks.
@@ -198,8 +197,11 @@ func (c *counter) countCertificate(cert *lifecycle.Certificate, chains []narrowi
 func (c *counter) add(root string, cert *lifecycle.Certificate, violation *pki.Violation) {
 	l := c.losses[root]
 	if l == nil {
-		l = &loss{example: cert, reason: violation.Reason}
+		l = &loss{examples: map[pki.LimitKind]string{}}
 		c.losses[root] = l
+	}
+	if l.examples[violation.Kind] == "" {
+		l.examples[violation.Kind] = describeExample(cert, violation)
 	}
 	l.count++
 	if violation.Partial {
@@ -268,10 +270,17 @@ func (l *loss) describe(root string, orMore bool, o outlook) string {
 	if l.partial > 0 {
 		number += fmt.Sprintf(" (%d only for some purposes)", l.partial)
 	}
-	name := l.example.Subject
-	if names := l.example.Names(); name == "" && len(names) > 0 {
+	var examples []string
+	for _, kind := range slices.Sorted(maps.Keys(l.examples)) {
+		examples = append(examples, l.examples[kind])
+	}
+	return fmt.Sprintf("verifiers that trust root %s will reject %s %s, such as %s. %s", root, number, o.when, strings.Join(examples, "; and "), o.next)
+}
+
+func describeExample(cert *lifecycle.Certificate, violation *pki.Violation) string {
+	name := cert.Subject
+	if names := cert.Names(); name == "" && len(names) > 0 {
 		name = names[0]
 	}
-	return fmt.Sprintf("verifiers that trust root %s will reject %s %s, such as %s of %s: %s. %s",
-		root, number, o.when, cmp.Or(name, l.example.Serial.String()), l.example.Issuer, l.reason, o.next)
+	return fmt.Sprintf("%s of %s: %s", cmp.Or(name, cert.Serial.String()), cert.Issuer, violation.Reason)
 }

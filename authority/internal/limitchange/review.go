@@ -188,7 +188,7 @@ func (r Review) pending(ctx context.Context, issuer, signer lifecycle.KeyID, aft
 	})
 }
 
-// fit warns about a CA that its parent cannot certify, or that allows no name of some kind below it.
+// fit warns about a CA that its parent cannot certify, or whose own names the CAs above it forbid.
 func (r Review) fit(name, parent lifecycle.KeyID, terms *lifecycle.IssuerTerms) []string {
 	g := r.graph()
 	now, later, err := obstacles(g, parent, terms)
@@ -212,6 +212,10 @@ func (r Review) fit(name, parent lifecycle.KeyID, terms *lifecycle.IssuerTerms) 
 	if kinds := append(pki.ChainLimits{pki.LimitsOfTerms(terms)}, chains[0].Limits()...).Contradictions(); len(kinds) > 0 {
 		return []string{fmt.Sprintf("%s can issue no certificate with %s, because the constraints above it permit none of its own: change those with chancery issuer set %[1]s",
 			name, strings.Join(kinds, " or "))}
+	}
+	if unmet := chains[0].Limits().Unmet(terms.Names); len(unmet) > 0 {
+		return []string{fmt.Sprintf("the settings of %s permit %s. It can issue only for names that both permit: compare them with chancery issuer show %s",
+			name, strings.Join(unmet, "; and "), parent)}
 	}
 	return nil
 }
