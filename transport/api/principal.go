@@ -348,7 +348,8 @@ func (c *call) challenge(in *wire.ChallengeRequest) (any, error) {
 	}
 	if in.Fingerprint != "" {
 		if name = c.byFingerprint(in.Fingerprint); name == "" {
-			return nil, wire.Errorf(wire.LoginFailed, "no principal has this SSH key").WithHint("an admin adds it with: chancery principal grant NAME --ssh-key FILE")
+			return nil, wire.Errorf(wire.LoginFailed, "no principal has this SSH key").
+				WithHint("if it was reported as compromised, create a new key; an admin adds a key with: chancery principal grant NAME --ssh-key FILE")
 		}
 	}
 	_, text, expires, err := c.Service.Challenge(name)

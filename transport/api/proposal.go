@@ -56,6 +56,10 @@ func pending(op *wire.Operation, v *state.View, p *lifecycle.Proposal) bool {
 
 // proposalBlocker returns why v refuses to apply p, or nil.
 func (c *call) proposalBlocker(v *state.View, p *lifecycle.Proposal) *wire.Error {
+	if subject := v.Principal(p.Subject); !p.Status.Ended() && command.Kind(p.PlanKind) == new(command.AddPrincipal).Kind() && subject != nil && subject.RevokedAt != 0 {
+		return wire.Errorf(wire.AlreadyExists, "proposal %s cannot be applied: principal %s was revoked", p.ID, p.Subject).
+			WithHint("run chancery proposal withdraw %[1]s as %[2]s, or chancery proposal reject %[1]s as an approver", p.ID, p.RequestedBy)
+	}
 	err := c.Service.CheckProposal(v, p)
 	if err == nil {
 		return nil
@@ -231,7 +235,7 @@ func (c *call) proposalAnswer(a requested, r authority.Result, err error) (any, 
 		}
 		if !op.Plan {
 			op.Blocked = c.proposalBlocker(c.snap.View, p)
-			op.Warnings = append(op.Warnings, pendingReportWarnings(c.snap.View, p)...)
+			op.Warnings = slices.Concat(op.Warnings, pendingReportWarnings(c.snap.View, p), executedReportWarnings(p))
 		}
 	}
 	return op, nil

@@ -52,6 +52,19 @@ func pendingReportWarnings(v *state.View, p *lifecycle.Proposal) (warnings []str
 	return warnings
 }
 
+// executedReportWarnings tells an approver which credentials a proposal has ended. It lists nothing
+// that was derived from them, which an approver may not be allowed to read.
+func executedReportWarnings(p *lifecycle.Proposal) (warnings []string) {
+	if p.Status != lifecycle.ProposalExecuted {
+		return nil
+	}
+	for _, credential := range state.CompromisedIn(p) {
+		warnings = append(warnings, fmt.Sprintf("the compromised credential %s of %s is removed, and the tokens derived from it are revoked; "+
+			"to check that every node enforces this, and to count its certificates, %s runs: chancery wait %s --for fenced", credential, p.Subject, p.RequestedBy, p.RequestID))
+	}
+	return warnings
+}
+
 // proposedReportWarnings says which credentials a routine change reports, because a proposal asks for that.
 func proposedReportWarnings(before *state.View, principal string, lost []lifecycle.Source) (warnings []string) {
 	for _, report := range before.ProposedReports(principal) {

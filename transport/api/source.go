@@ -213,15 +213,19 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 	unrecorded = slices.Compact(unrecorded)
 
 	v, d := c.Service.View(), op.Derived
+	renewal := "can no longer renew themselves"
+	if op.Plan {
+		renewal = "would no longer be able to renew themselves"
+	}
 	fate := "stay valid, and X.509 and SSH host certificates can still renew themselves"
 	if lost.ssoOnly {
-		fate = "stay valid, but can no longer renew themselves"
+		fate = "stay valid, but " + renewal
 	}
 	if lost.compromised {
-		fate = "can no longer renew themselves, but stay valid: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
+		fate = renewal + ", but stay valid: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
 	}
 	if lost.sources[0].Kind() == lifecycle.FromPerson {
-		fate = "can no longer renew themselves. token revoke --person revokes the person's own. If any belong to services, renew those with a new credential, then use cert revoke --source"
+		fate = renewal + ". token revoke --person revokes the person's own. If any belong to services, renew those with a new credential, then use cert revoke --source"
 	}
 	if len(lost.remainder.Tokens)+len(lost.remainder.Uses) > 0 {
 		fate = "stay valid, and some may still renew themselves: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
