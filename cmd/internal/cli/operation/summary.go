@@ -115,7 +115,7 @@ func approvalPhrase(op *wire.Operation) string {
 func addPlan(sum *output.Summary, op *wire.Operation) {
 	label := "Effects"
 	for _, effect := range op.Effects {
-		sum.AddField(label, effect)
+		sum.AddField(label, readableEffect(effect))
 		label = ""
 	}
 	if op.Fenced != nil && op.Fenced.WithinMS > 0 {
