@@ -18,6 +18,7 @@ func (e *Evidence) AddState(v, other *state.View, file string, node lifecycle.No
 		return errors.New("the state belongs to another cluster")
 	}
 	e.noteEpoch(v, other.Position().Epoch, node)
+	e.notePendingReports(v, other)
 	shared, err := v.SharedEvents(other.Position().LogSize, func(size uint64) (tlog.Hash, error) {
 		return tlog.TreeHash(int64(size), other.Hashes())
 	})

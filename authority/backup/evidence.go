@@ -39,6 +39,8 @@ type Evidence struct {
 
 	provenEpoch, unprovenEpoch uint64 // the highest of any source
 
+	pending []state.PendingReport // of proposals that only another state has
+
 	visited map[string]bool // real paths of the directories that were searched
 }
 

@@ -57,7 +57,8 @@ type RecoveryPlan struct {
 	Reissue  []Signed  `json:"reissue,omitempty"` // certificates whose holders need new ones
 	Done     bool      `json:"done"`
 
-	SignedChanges bool `json:"signed_changes_required"` // in the recovered state
+	SignedChanges bool `json:"signed_changes_required"`  // in the recovered state
+	ApprovalRules bool `json:"approval_rules,omitempty"` // some exist, so proposals may have been lost
 
 	// MayBeRunning lists the nodes of Gone that neither accept nor refuse a connection.
 	MayBeRunning []string `json:"may_be_running,omitempty"`
@@ -106,6 +107,8 @@ type Found struct {
 	Reapplied []string `json:"reapplied,omitempty"`  // describes each subject that Withdrawn counts
 	Unproven  []string `json:"unproven,omitempty"`   // withdrawals for which a suspension or hold stands in
 	NotLifted []string `json:"not_lifted,omitempty"` // holds and suspensions whose end was lost
+
+	LostProposals []string `json:"lost_proposals,omitempty"` // to remove a compromised credential that still works
 }
 
 // begin completes the plan and, with a key, begins the epoch: an admin signs it, and it
@@ -154,6 +157,7 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	plan.Archives = slices.DeleteFunc(plan.Archives, func(a *lifecycle.Archive) bool { return a.Stage != lifecycle.ArchiveOnDisk })
 	plan.Held, plan.SignedChanges = begin.Held, s.View.Cluster().Settings.RequiresSignatures()
 	plan.countKeys(s.View, begin.HoldsAll)
+	plan.ApprovalRules = hasApprovalRules(s.View, e)
 	if o.Key == nil {
 		return nil
 	}
@@ -164,6 +168,17 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 		return s.CheckSigned(o.Key, head, begin, append(first, withdraw...)...)
 	}
 	return s.BeginSigned(o.Key, head, begin, append(first, withdraw...)...)
+}
+
+// hasApprovalRules reports whether the state has approval rules, or e, which may be nil, shows later ones.
+func hasApprovalRules(v *state.View, e *backup.Evidence) bool {
+	found := len(v.Cluster().Settings.Approvals) > 0
+	v.EachKey("", func(k *lifecycle.Key) bool {
+		found = found || len(k.Policy.Approvals) > 0
+		return !found
+	})
+	changesRules := func(w backup.Withdrawal) bool { return w.Record.Kind == lifecycle.ApprovalsChanged }
+	return found || (e != nil && slices.ContainsFunc(slices.Concat(e.Proven, e.Unproven), changesRules))
 }
 
 // readEvidence returns the evidence, or nil if there is none, and a line about each data directory.
@@ -214,6 +229,7 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, e *backup.Evidence, lo
 	for _, m := range p.Unproven {
 		found.Unproven = append(found.Unproven, describeManual(m))
 	}
+	found.LostProposals = e.LostReports(t.View())
 	lifts, err := e.LostLifts(t.View())
 	if err != nil {
 		return nil, fmt.Errorf("list the holds and suspensions that apply again: %w", err)

@@ -241,6 +241,17 @@ func recoveryView(p daemon.RecoveryPlan, format string, hasAdminKey bool) output
 		for _, f := range e.Refused {
 			v.AddField("ignored", f)
 		}
+		for _, l := range e.LostProposals {
+			v.AddField("lost proposal", l)
+		}
+	}
+	if p.ApprovalRules {
+		since := "the entry above"
+		if p.Restored {
+			since = "the backup"
+		}
+		v.AddField("proposals", "those opened after "+since+" are lost, including removals of compromised credentials, which still work; "+
+			"request them again, and also those that were open")
 	}
 	if p.Restored {
 		v.AddField("newer certificates", "OCSP reports those issued after the backup as unknown, and servers that check it reject them; log in as the requester, and renew each with: chancery cert renew FILE --key-file KEY")

@@ -40,3 +40,15 @@ func TestPartitionWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreReportsLostProposals(t *testing.T) {
+	for _, done := range []bool{false, true} {
+		for _, rules := range []bool{false, true} {
+			plan := daemon.RecoveryPlan{Restored: true, Done: done, ApprovalRules: rules, Evidence: &daemon.Found{LostProposals: []string{"p-1"}}}
+			text := fmt.Sprint(recoveryView(plan, output.FormatTable, true).Rows)
+			if !strings.Contains(text, "p-1") || strings.Contains(text, "opened after the backup are lost") != rules {
+				t.Errorf("with approval rules %t: %s", rules, text)
+			}
+		}
+	}
+}
