@@ -27,7 +27,7 @@ func (w *world) signingKeys() (keys []*caKey) {
 	for _, is := range w.issuers {
 		for _, k := range w.activeKeys(is) {
 			ch := k.currentChain()
-			if len(ch) == 0 || k.ended || ch.condemned() {
+			if len(ch) == 0 || k.ended || ch.condemned() || ch.hasDestroyedKey() {
 				continue
 			}
 			root := ch[len(ch)-1]
@@ -38,6 +38,11 @@ func (w *world) signingKeys() (keys []*caKey) {
 		}
 	}
 	return keys
+}
+
+// hasDestroyedKey reports whether a CA of the chain can never sign a CRL again. No renewal repairs that.
+func (ch chain) hasDestroyedKey() bool {
+	return slices.ContainsFunc(ch, func(c *certificate) bool { return c.key.issuer != nil && c.key.inState(lifecycle.Destroyed) })
 }
 
 // toRenew returns the certificates of a chain that only a person can replace.
