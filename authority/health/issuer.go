@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 const newRootHint = "create a new root and issuers under it: docs/operations/disaster-recovery.md#lost-root-ca"
@@ -81,6 +82,12 @@ func (v *Validity) failedLink(ca *lifecycle.CACert) *Deadline {
 	}
 	if d.Cause == CAExpired || d.Cause == CAWithdrawn { // a root's cross-certificate may have failed earlier
 		return d
+	}
+	// A CRL has failed first, but nothing reports that of an expired CA.
+	for _, link := range state.LinksAbove(ca, v.currentLink) {
+		if expiry := v.expiry(link); expiry != nil && expiry.At < min(c.Now, ca.NotAfter) {
+			return expiry
+		}
 	}
 	return nil
 }
