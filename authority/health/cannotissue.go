@@ -5,6 +5,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // certificationGrace is longer than a running parent needs to certify a new key pair.
@@ -19,7 +20,7 @@ func (p *problems) cannotIssue() {
 		k := p.View.Key(is.Name)
 		var cause, next string
 		if p.caRevoked(p.View.Version(k.ID, k.Active)) {
-			cause, next = ownCertificateRevoked, hint.Successor(p.View, k.ID)
+			cause, next = ownCertificateRevoked, RevokedCAHint(p.View, k.ID)
 		}
 		for _, h := range p.Signers(k.ID, k.Active) {
 			if h.State != Running {
@@ -34,7 +35,7 @@ func (p *problems) cannotIssue() {
 			}
 		}
 		if cause != "" {
-			p.record(Problem{Code: codeCannotIssue, Critical: true, Cause: cause, Hint: next + "; if it is no longer needed: chancery key deactivate " + string(k.ID),
+			p.record(Problem{Code: codeCannotIssue, Critical: true, Cause: cause, Hint: p.orRetire(next, k),
 				Message: fmt.Sprintf("%s cannot issue valid certificates: %s", k.ID, cause)}, string(k.ID), "")
 		}
 	}
@@ -51,6 +52,19 @@ func (c Cluster) hasWorkingKeyPair(name lifecycle.KeyID) bool {
 		}
 	}
 	return false
+}
+
+// RevokedCAHint returns how an issuer continues after its CA certificate was revoked. A rotation
+// would leave a reported key unrevoked.
+func RevokedCAHint(v *state.View, issuer lifecycle.KeyID) string {
+	k := v.Key(issuer)
+	switch {
+	case reportedActiveKeyPair(v, k) != nil:
+		return RevocationHint(v, issuer, lifecycle.KeyCompromise)
+	case v.Version(issuer, k.Newest).State == lifecycle.PreActivation:
+		return fmt.Sprintf("version %d takes over as soon as it is ready; to see what it waits for: chancery rotation show %s", k.Newest, issuer)
+	}
+	return hint.Successor(v, issuer)
 }
 
 // certificateDefect returns what is wrong with the CA certificate of an active instance, and a hint.
@@ -75,7 +89,7 @@ func (c Cluster) certificateDefect(is *lifecycle.Issuer, i *lifecycle.Instance) 
 			return "a certificate in its imported chain is revoked", fmt.Sprintf("it needs a new key with a new certificate: chancery key rotate %s, unless you have, "+
 				"then chancery issuer csr %[1]s, chancery issuer import %[1]s and chancery key activate %[1]s --early --comment TEXT", is.Name)
 		case link.KID == ca.KID:
-			return ownCertificateRevoked, hint.Successor(c.View, is.Name)
+			return ownCertificateRevoked, RevokedCAHint(c.View, is.Name)
 		}
 		return fmt.Sprintf("%s, a CA in its chain, is revoked", link.Issuer), c.certifyHint(is)
 	}

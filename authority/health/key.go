@@ -77,7 +77,7 @@ func (c Cluster) lostKeyHint(k *lifecycle.Key, nodeStays bool) string {
 	default:
 		next += ", then " + activate
 	}
-	return fmt.Sprintf("%s; if it is no longer needed: chancery key deactivate %s", next, k.ID)
+	return c.orRetire(next, k)
 }
 
 func rotateHint(k *lifecycle.Key) string { return "chancery key rotate " + string(k.ID) }

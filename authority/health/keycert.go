@@ -23,7 +23,7 @@ func (p *problems) keyCertificates(k *lifecycle.Key) {
 			continue
 		}
 		if nodes = append(nodes, h.Node.Name); len(nodes) == 1 {
-			first = Problem{Code: codeKeyCertificateInvalid, Cause: cause, Hint: next + "; if it is no longer needed: chancery key deactivate " + string(k.ID)}
+			first = Problem{Code: codeKeyCertificateInvalid, Cause: cause, Hint: p.orRetire(next, k)}
 		}
 	}
 	if len(nodes) == 0 {
@@ -49,7 +49,7 @@ func (c Cluster) keyCertificateDefect(k *lifecycle.Key, h Holder) (cause, next s
 		return fmt.Sprintf("%s has not issued one", k.Issuer), automatic
 	case cert.Imported(): // see importProblems
 	case cert.Revocation != nil && cert.Revocation.Reason.IsCompromise():
-		return "the certificate is revoked", RevokeCompromisedHint(c.View, h.Instance)
+		return "the certificate is revoked", RevocationHint(c.View, k.ID, lifecycle.KeyCompromise)
 	case cert.Revocation != nil:
 		return "the certificate is revoked", rotateHint(k)
 	case c.View.RevokedInChain(c.View.CACertByKID(cert.IssuerKID)) != nil:

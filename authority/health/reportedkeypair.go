@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
+	"sync"
 
 	"golang.org/x/crypto/ssh"
 
@@ -36,6 +37,48 @@ func StillSigns(v *state.View, i *lifecycle.Instance) bool {
 		return false
 	}
 	return i.MaySign(v.Version(i.Key, i.Version))
+}
+
+// ReportedKeyPairs returns the unrevoked key pairs of a version whose own certificate was revoked as
+// compromised. A match of public keys does not count.
+func ReportedKeyPairs(v *state.View, ver *lifecycle.Version) (reported []*lifecycle.Instance, err error) {
+	if ver == nil || ver.Distrusts() {
+		return nil, nil
+	}
+	reports := sync.OnceValue(v.KeyReports)
+	for _, i := range v.PublicKeys(ver) {
+		certified := i.Certificate != nil || v.CACertByKID(i.KID) != nil
+		if !certified || v.UnrevokedKeyPair(i.KID) == nil {
+			continue
+		}
+		report, err := reports().Of(i, nil)
+		if err != nil {
+			return reported, err
+		}
+		if report != nil && report.Own {
+			reported = append(reported, i)
+		}
+	}
+	return reported, nil
+}
+
+// reportedActiveKeyPair returns one of the ReportedKeyPairs of a key's active version, or nil.
+func reportedActiveKeyPair(v *state.View, k *lifecycle.Key) *lifecycle.Instance {
+	reported, _ := ReportedKeyPairs(v, v.Version(k.ID, k.Active)) // key_reported_compromised reports an error
+	if len(reported) == 0 {
+		return nil
+	}
+	return reported[0]
+}
+
+// orRetire adds to a hint how to retire a key instead. A reported key must be revoked, because verifiers
+// keep accepting the signatures of a deactivated one.
+func (c Cluster) orRetire(next string, k *lifecycle.Key) string {
+	retire := "chancery key deactivate " + string(k.ID)
+	if reportedActiveKeyPair(c.View, k) != nil {
+		retire = fmt.Sprintf("chancery key revoke %s --version %d --reason keyCompromise", k.ID, k.Active)
+	}
+	return next + "; if it is no longer needed: " + retire
 }
 
 // keyPairFindings are the findings about the key pairs of one key.

@@ -80,7 +80,7 @@ func whyNotBelow(v *state.View, r *Request, right *state.SigningRight) error {
 	case link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold:
 		return authority.Refuse(state.KeySuspended, hint.Release(v, link.KID), "%s cannot issue: %s", id, cause)
 	case link.Issuer == id:
-		return authority.Refuse(state.KeyRevoked, "chancery key rotate "+string(id), "%s cannot issue: %s", id, cause)
+		return authority.Refuse(state.KeyRevoked, health.RevokedCAHint(v, id), "%s cannot issue: %s", id, cause)
 	}
 	return authority.Refuse(state.KeyRevoked, "chancery status reports how to replace "+string(link.Issuer), "%s cannot issue: %s", id, cause)
 }
