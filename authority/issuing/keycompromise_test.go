@@ -276,6 +276,10 @@ func TestSamePublicKeyStopsNoKey(t *testing.T) {
 			if kid := c.View().Instances(test.key, 1)[0].KID; c.View().UnrevokedKeyPair(kid) == nil {
 				t.Error("the key pair was revoked")
 			}
+			// An admin's report also revokes a code key's own certificate, but not a root's.
+			if reported := must(health.ReportedKeyPairs(c.View(), c.View().Version("root", 1))); len(reported) > 0 {
+				t.Errorf("key status would warn about %+v", reported)
+			}
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -47,6 +48,15 @@ func (a *API) keyView(v *state.View, k *lifecycle.Key, now time.Time) (*wire.Key
 		Versions:  a.versions(v, k),
 		Rotation:  rotationView(v, k, at),
 		Consumers: consumerCounts(v, k.ID, set.Digest, at),
+	}
+	for _, ver := range v.Versions(k.ID) {
+		reported, err := health.ReportedKeyPairs(v, ver)
+		if err != nil {
+			return nil, err
+		}
+		for _, i := range reported {
+			show.Reported = append(show.Reported, wire.ReportedKeyPair{Version: ver.Number, KID: ver.VerifierKID(i.KID), Hint: health.RevokeCompromisedHint(v, i)})
+		}
 	}
 	return show, nil
 }

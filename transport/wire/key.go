@@ -54,9 +54,18 @@ type Key struct {
 	Versions       []Version           `json:"versions"`
 	Rotation       *Rotation           `json:"rotation"`
 	Consumers      Consumers           `json:"consumers"`
+	Reported       []ReportedKeyPair   `json:"reported_key_pairs,omitempty"`
 	Position       Position            `json:"position"`
 	AsOf           Time                `json:"as_of"`
 	Freshness      string              `json:"freshness"`
+}
+
+// ReportedKeyPair is a key pair that is not revoked, although its own CA, code or timestamp
+// certificate was revoked as compromised.
+type ReportedKeyPair struct {
+	Version uint64 `json:"version"`
+	KID     string `json:"kid"`  // as in a status
+	Hint    string `json:"hint"` // the command that revokes it
 }
 
 // TrustSet is the set of public keys that verifiers must accept for a key.
