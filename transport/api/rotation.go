@@ -96,7 +96,10 @@ func (c *call) listRotations() (any, error) {
 }
 
 func rotationView(v *state.View, k *lifecycle.Key, now lifecycle.Instant) *wire.Rotation {
-	return rotationOf(k, rotation.Explain(v, k.ID, now))
+	r := rotationOf(k, rotation.Explain(v, k.ID, now))
+	pending := k.Newest > 1 && v.Version(k.ID, k.Newest).State == lifecycle.PreActivation
+	r.SkipsLead = pending && v.Lead(k, now) < k.Policy.Lead
+	return r
 }
 
 func rotationOf(k *lifecycle.Key, p rotation.Progress) *wire.Rotation {

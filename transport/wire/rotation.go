@@ -11,6 +11,9 @@ type Rotation struct {
 	PausedBy    Text   `json:"paused_by,omitzero"`
 	PauseReason Text   `json:"pause_reason,omitzero"`
 	Retiring    []Step `json:"retiring"` // oldest first
+
+	// SkipsLead is set if the next version does not wait for the policy's lead, because the issuer cannot issue.
+	SkipsLead bool `json:"skips_lead,omitempty"`
 }
 
 // Step is the phase of one version and its next step.

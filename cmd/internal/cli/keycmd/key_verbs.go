@@ -96,6 +96,13 @@ func printRotated(s *cmdutil.Session, op *wire.Operation) error {
 	switch {
 	case err != nil || k.Policy == nil: // the rotation has begun, so the command has succeeded
 		note = "to see when the new version starts signing: " + show
+	case slices.Contains(op.Versions, k.ActiveVersion):
+		note = "the new version is already active"
+		view.Summary.Sentence = strings.Replace(view.Summary.Sentence, operation.NotSigningYet, "It is already active.", 1)
+	case k.Rotation != nil && k.Rotation.SkipsLead:
+		note = "the issuer cannot issue, so the new version starts signing as soon as it is ready; to check: " + show
+		start := "It starts signing as soon as it is ready, because " + op.Key + " cannot issue until then."
+		view.Summary.Sentence = strings.Replace(view.Summary.Sentence, operation.NotSigningYet, start, 1)
 	case k.Policy.Lead > 0:
 		from := wire.Time(op.Committed.At.Instant().Add(k.Policy.Lead))
 		note = fmt.Sprintf("the key's policy gives verifiers %s to load the new version, so expect it to sign from about %s; to check: %s",

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -51,5 +52,28 @@ func TestReplaceKeepsWarningsWhileItWaits(t *testing.T) {
 	got := clitest.Run(t, node, "key replace ci --emergency --reason keyCompromise")
 	if got.Code == cmdutil.ExitOK || strings.Count(got.Stdout, "no node can receive it") != 1 {
 		t.Errorf("got %+v, want a failure with the warning", got)
+	}
+}
+
+func TestRotateSaysWhenAStoppedCASigns(t *testing.T) {
+	now := wire.AsTime(time.Now())
+	op := wire.Operation{RequestID: "r-1", Key: "tls", Versions: []uint64{2}, Reached: wire.Prepared,
+		Committed: &wire.Reached{At: now}, Prepared: &wire.Reached{At: now}, Active: &wire.Reached{}}
+	for want, k := range map[string]wire.Key{
+		"once verifiers have loaded it": {ActiveVersion: 1, Rotation: &wire.Rotation{}},
+		"as soon as it is ready":        {ActiveVersion: 1, Rotation: &wire.Rotation{SkipsLead: true}},
+		"already active":                {ActiveVersion: 2, Rotation: &wire.Rotation{}},
+	} {
+		k.Policy = &lifecycle.Policy{Lead: lifecycle.Day}
+		node := func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				clitest.Respond(w, op)
+			} else {
+				clitest.Respond(w, k)
+			}
+		}
+		if got := clitest.Run(t, node, "key rotate tls -o text"); !strings.Contains(got.Stdout, want) {
+			t.Errorf("got %+v, want %q", got, want)
+		}
 	}
 }
