@@ -172,8 +172,7 @@ func (p *problems) key(k *lifecycle.Key, late, ended bool) {
 // revokedByRecovery reports keys that cannot sign because a recovery reapplied their revocation. It is
 // a notice, because the evidence does not show whether a replacement was lost.
 func (p *problems) revokedByRecovery() {
-	r := p.View.Cluster().Recovery
-	if r == nil {
+	if p.View.Cluster().Recovery == nil {
 		return
 	}
 	p.View.EachKey("", func(k *lifecycle.Key) bool {
@@ -181,12 +180,18 @@ func (p *problems) revokedByRecovery() {
 			return true
 		}
 		newest := p.View.Version(k.ID, k.Newest)
-		if rev := newest.Revocation; rev != nil && rev.Index > r.Began.Index && rev.At < max(r.Began.At, r.WallTime) && newest.State != lifecycle.Destroyed {
-			p.add(warning, codeNoActiveVersion, string(k.ID), "if you still need it: "+RevocationHint(p.View, k.ID, rev.Reason),
+		if p.revokedAgain(newest) && newest.State != lifecycle.Destroyed {
+			p.add(warning, codeNoActiveVersion, string(k.ID), "if you still need it: "+RevocationHint(p.View, k.ID, newest.Revocation.Reason),
 				"%s cannot sign: the recovery revoked version %d again, and lost any version that replaced it", k.ID, k.Newest)
 		}
 		return true
 	})
+}
+
+// revokedAgain reports whether the last recovery has reapplied the revocation of a version.
+func (c Cluster) revokedAgain(ver *lifecycle.Version) bool {
+	r, rev := c.View.Cluster().Recovery, ver.Revocation
+	return r != nil && rev != nil && rev.Index > r.Began.Index && rev.At < max(r.Began.At, r.WallTime)
 }
 
 // allWait reports an active version that has lost all its key pairs, while their replacements

@@ -61,6 +61,7 @@ func (c Cluster) ScanKeys() KeyScan {
 			notices.leaked(k, closed)
 			notices.keyGrowth(k, false)
 			notices.blockedErasures(k)
+			notices.revokedWithCertificate(k)
 			notices.found = append(notices.found, reported.notices...)
 		}
 		p.found = p.found[:0]

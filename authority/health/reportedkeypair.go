@@ -137,6 +137,28 @@ func (found *keyPairFindings) add(c Cluster, reports state.KeyReports, i *lifecy
 	}
 }
 
+// revokedWithCertificate reports a key that cannot sign because its last version and that version's
+// certificate were revoked as compromised. Whoever reported the certificate may not have meant to end the key.
+func (p *problems) revokedWithCertificate(k *lifecycle.Key) {
+	newest := p.View.Version(k.ID, k.Newest)
+	if k.Active != 0 || newest == nil || newest.State != lifecycle.Compromised || newest.Revocation == nil {
+		return
+	}
+	for _, i := range p.View.PublicKeys(newest) {
+		var own *lifecycle.CertRevocation
+		if ca := p.View.CACertByKID(i.KID); ca != nil {
+			own = ca.Revocation
+		} else if i.Certificate != nil {
+			own = i.Certificate.Revocation
+		}
+		if own != nil && own.Reason.IsCompromise() && own.Index <= newest.Revocation.Index && !p.revokedAgain(newest) {
+			p.add(warning, codeNoActiveVersion, string(k.ID), "if you still need it: "+RevocationHint(p.View, k.ID, newest.Revocation.Reason),
+				"%s cannot sign: version %d and its certificate were revoked as compromised", k.ID, k.Newest)
+			return
+		}
+	}
+}
+
 // sshKeyHash returns the SHA-256 of a public key in SSH's encoding, or nil if SSH has none for it.
 func sshKeyHash(spki []byte) []byte {
 	public, err := x509.ParsePKIXPublicKey(spki)

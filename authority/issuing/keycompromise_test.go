@@ -123,6 +123,22 @@ func TestOwnCertificateRevokesKeyPair(t *testing.T) {
 	}
 }
 
+func TestKeyRevokedWithItsCertificateIsANotice(t *testing.T) {
+	c := newCodeCluster(t, command.MaxFormat)
+	c.report(c.as("ada"), reportWithKeys, c.ownCertificate("release", 0))
+	must(c.Revoke(t.Context(), c.as("ada"), authority.RevokeSpec{Key: "nightly", Reason: "cessationOfOperation"}))
+	h := health.Cluster{View: c.View(), Now: c.Now()}
+	status := health.Status{Cluster: h, Keys: h.ScanKeys(), Dependents: new(health.Dependents)}
+	otherCode := func(f health.Finding) bool { return f.Code != "no_active_version" }
+	if problems := slices.DeleteFunc(status.Findings(), otherCode); len(problems) > 0 {
+		t.Errorf("problems = %+v", problems)
+	}
+	notices := slices.DeleteFunc(status.Notices(), otherCode)
+	if len(notices) != 1 || !strings.Contains(notices[0].Hint, "chancery key replace release --emergency") {
+		t.Errorf("notices = %+v", notices)
+	}
+}
+
 func TestKeyPairsOfOneRequestShareItsFence(t *testing.T) {
 	c := newCodeCluster(t, command.MaxFormat)
 	r := c.report(c.as("ada"), reportWithKeys, c.ownCertificate("release", 0), c.ownCertificate("nightly", 1))
