@@ -54,10 +54,11 @@ func (s *Service) RevokeCertificatesWith(ctx context.Context, req Request, issue
 		c := &command.RevokeCertificates{Items: items, Keys: keys.plan(v, reportedRows(items, found))}
 		return c, nil, prepareRevokeItems(v, req.Caller.Principal, items, found, opts.CA)
 	})
-	if err == nil {
-		r.Warnings = keys.warnings(s.View(), r, reportedRows(items, found))
+	if err != nil {
+		return r, keys.explainDenial(s.View(), err, reportedRows(items, found))
 	}
-	return r, err
+	r.Warnings = keys.warnings(s.View(), r, reportedRows(items, found))
+	return r, nil
 }
 
 // prepareRevokeItems rejects CA certificates unless ca is set, and sets the scope of compromises.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -143,12 +144,32 @@ type keyRevoker struct {
 	explicit bool // see RevokeOptions.Keys
 }
 
+func (k keyRevoker) mayRevoke(v *state.View, revoke command.Revoke) bool {
+	caller := v.Principal(k.req.Caller.Principal)
+	return access.Decide(caller, access.KeyRevoke, revoke.Key).Allowed && authorizeReferences(v, caller, &revoke) == nil
+}
+
+// explainDenial adds the key revoke command to a denial, if the caller may revoke a key pair whose own
+// certificate was reported. It returns other errors unchanged.
+func (k keyRevoker) explainDenial(v *state.View, err error, reported []reportedCertificate) error {
+	denied, ok := errors.AsType[*Denied](err)
+	if !ok {
+		return err
+	}
+	for _, c := range reported {
+		pair, own, _ := c.keyPair(v) // the denial stands without the hint
+		if pair != nil && own && k.mayRevoke(v, c.revocation(v, pair)) {
+			return &Denied{Why: fmt.Sprintf("%s; or revoke the certificate's key yourself: %s", denied.Why, health.RevokeCompromisedHint(v, pair))}
+		}
+	}
+	return err
+}
+
 // obstacle returns why the request cannot revoke a key pair with its own certificate, or "".
 func (k keyRevoker) obstacle(v *state.View, revoke command.Revoke) string {
-	caller := v.Principal(k.req.Caller.Principal)
 	known, certain := k.req.knownFormat(false)
 	switch {
-	case !access.Decide(caller, access.KeyRevoke, revoke.Key).Allowed, authorizeReferences(v, caller, &revoke) != nil:
+	case !k.mayRevoke(v, revoke):
 		return "you may not revoke that key"
 	case v.Cluster().Format < command.Format9:
 		return fmt.Sprintf("revoking both at once requires state format %d", command.Format9)
@@ -193,6 +214,9 @@ func (k keyRevoker) warnings(v *state.View, r Result, reported []reportedCertifi
 		case r.DryRun && revokesKeyPair(planned, pair.Key, pair.Version, pair.Node):
 		default:
 			warnings = append(warnings, k.unrevokedWarning(v, c, pair, own))
+			if own && v.CACertByKID(pair.KID) != nil {
+				warnings = append(warnings, stoppedCAWarning(c, r.DryRun))
+			}
 		}
 	}
 	return slices.Compact(warnings)
@@ -216,6 +240,16 @@ func (k keyRevoker) unrevokedWarning(v *state.View, c reportedCertificate, pair 
 	}
 	why := cmp.Or(k.obstacle(v, c.revocation(v, pair)), "the request was planned in an earlier state")
 	return fmt.Sprintf("certificate %s belongs to %s; this does not revoke the key, because %s. To revoke it: %s", c.id.Serial, name, why, revoke)
+}
+
+// stoppedCAWarning describes the report of a CA's own certificate, which checkStopsCA accepts only if it
+// stops that CA key. It names only the certificate, because the caller may not be allowed to read the CA.
+func stoppedCAWarning(c reportedCertificate, dryRun bool) string {
+	tense := "will"
+	if dryRun {
+		tense = "would"
+	}
+	return fmt.Sprintf("the CA key in certificate %s %s issue nothing more, and certificates with that one in their chain %[2]s stop verifying", c.id.Serial, tense)
 }
 
 func unknownKeysWarning(err error) string {

@@ -97,13 +97,19 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 		}
 		return c, nil, nil
 	})
-	if err != nil || !spec.Reason.IsCompromise() {
+	if !spec.Reason.IsCompromise() {
 		return r, err
 	}
 	v := s.View()
-	if rows, untracked, err := sel.resolve(v, true); err != nil {
-		r.Warnings = []string{unknownKeysWarning(err)}
-	} else {
+	rows, untracked, errResolve := sel.resolve(v, true)
+	switch {
+	case err != nil && errResolve != nil:
+		return r, err
+	case err != nil:
+		return r, keys.explainDenial(v, err, spec.reported(rows, untracked))
+	case errResolve != nil:
+		r.Warnings = []string{unknownKeysWarning(errResolve)}
+	default:
 		r.Warnings = keys.warnings(v, r, spec.reported(rows, untracked))
 	}
 	return r, nil

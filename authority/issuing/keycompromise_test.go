@@ -220,10 +220,26 @@ func TestRevokedCertificateStillRevokesKeyPair(t *testing.T) {
 func TestStoppedCAIsReportedUntilItsKeyIsRevoked(t *testing.T) {
 	c := newCodeCluster(t, command.MaxFormat)
 	c.addAdmin("bo", "root")
-	c.report(c.as("bo"), reportWithKeys, c.ownCertificate("corp", 0))
+	plan := c.as("bo")
+	plan.DryRun = true
+	wantWarning(t, c.report(plan, reportWithKeys, c.ownCertificate("corp", 0)), "would issue nothing more")
+	wantWarning(t, c.report(c.as("bo"), reportWithKeys, c.ownCertificate("corp", 0)), "in their chain will stop verifying")
 	c.wantIssuance("after the parent's report", "corp", state.KeyRevoked)
 	c.wantVersion("corp", lifecycle.Active)
 	c.wantReported("warning corp")
+}
+
+func TestDeniedReportSuggestsKeyRevoke(t *testing.T) {
+	c := newCodeCluster(t, command.MaxFormat)
+	c.addAdmin("lead", "corp")
+	c.addAdmin("other", "release")
+	for caller, want := range map[string]bool{"lead": true, "other": false} {
+		_, err := c.RevokeSelection(t.Context(), c.as(caller), c.selection(c.ownCertificate("corp", 0)), reportWithKeys)
+		wantError(t, err, "none of the roles")
+		if strings.Contains(err.Error(), "chancery key revoke corp") != want {
+			t.Errorf("%s got %v", caller, err)
+		}
+	}
 }
 
 func TestReportOfAnotherCertificateOfCA(t *testing.T) {
