@@ -341,7 +341,19 @@ func revokeKey(s *cmdutil.Session) error {
 	if err := confirmRevocation(s); err != nil {
 		return err
 	}
-	return operation.RunRevocation(s, cmdutil.WithName(s, (*client.Client).Revoke, r))
+	return operation.RunRevocation(s, cmdutil.WithName(s, (*client.Client).Revoke, r), func(sum *output.Summary, op *wire.Operation) {
+		if op.Error == nil && (r.Distrust || reason.IsCompromise()) {
+			warnOfTrustStores(s, sum)
+		}
+	})
+}
+
+// warnOfTrustStores explains that no revocation reaches a verifier that trusts a root directly.
+func warnOfTrustStores(s *cmdutil.Session, sum *output.Summary) {
+	issuer, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Issuer, s.Arg(0)))
+	if err == nil && issuer.Kind == lifecycle.RootIssuer {
+		sum.Warn("Remove the revoked root from every trust store: a verifier that still has it can keep accepting its certificates.")
+	}
 }
 
 // lostPairs finds the key pairs that nodes have for the next version of a key, by node. They must

@@ -77,3 +77,29 @@ func TestRotateSaysWhenAStoppedCASigns(t *testing.T) {
 		}
 	}
 }
+
+func TestRevokedRootMustLeaveTrustStores(t *testing.T) {
+	reached := &wire.Reached{At: 1}
+	op := wire.Operation{RequestID: "r-1", Key: "ca", Versions: []uint64{1}, Reached: wire.Settled, Complete: true, Committed: reached, Fenced: reached, Settled: reached}
+	for _, test := range []struct {
+		kind  lifecycle.IssuerKind
+		flags string
+		want  bool
+	}{
+		{lifecycle.RootIssuer, "--reason superseded --distrust", true},
+		{lifecycle.RootIssuer, "--reason keyCompromise", true},
+		{lifecycle.RootIssuer, "--reason superseded", false},
+		{lifecycle.IssuingIssuer, "--reason keyCompromise", false},
+	} {
+		node := func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == wire.Path(wire.PathIssuer, "ca") {
+				clitest.Respond(w, map[string]any{"kind": test.kind})
+			} else {
+				clitest.Respond(w, op)
+			}
+		}
+		if got := clitest.Run(t, node, "key revoke ca --yes -o text "+test.flags); strings.Contains(got.Stdout, "trust store") != test.want {
+			t.Errorf("%+v: got %+v", test, got)
+		}
+	}
+}

@@ -78,7 +78,9 @@ func ReadVerifiers(s *cmdutil.Session, op *wire.Operation) {
 
 // RunRevocation is RunFenced for the revocation of a key. If that revokes a CA certificate, it
 // also waits for the parent's CRL.
-func RunRevocation(s *cmdutil.Session, do cmdutil.Request[*wire.Operation]) error {
+// amend adds to the summary, as in ResultWith.
+func RunRevocation(s *cmdutil.Session, do cmdutil.Request[*wire.Operation], amend func(*output.Summary, *wire.Operation)) error {
+	view := func(op *wire.Operation) output.View { return ResultWith(s, op, amend) }
 	level := s.String("wait")
 	published := level == wire.Published
 	if published {
@@ -87,9 +89,9 @@ func RunRevocation(s *cmdutil.Session, do cmdutil.Request[*wire.Operation]) erro
 	op, err := cmdutil.Call(s, do, append(WaitOptions(s, level), client.Patience(cmdutil.LeaderTimeout))...)
 	return FinishWith(s, func(op *wire.Operation) error {
 		if !published && !op.AwaitsCRL() {
-			return Print(s, op)
+			return s.Print(view(op))
 		}
-		return PrintAfterCRL(s, op, func(op *wire.Operation) output.View { return Result(s, op) })
+		return PrintAfterCRL(s, op, view)
 	}, op, err, level)
 }
 
