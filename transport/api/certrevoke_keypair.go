@@ -83,7 +83,7 @@ func (c *call) previewKeyPairs(op *wire.Operation, p *planned, body *command.Rev
 			pair.Node = nodeName(p.v, r.Node)
 		}
 		addRevokedKeyPair(op, after, pair)
-		change := keyChange{before: p.v, after: after, key: r.Key, versions: r.Versions, node: r.Node}
+		change := keyChange{before: p.v, after: after, key: r.Key, versions: r.Versions, node: r.Node, omitJWKS: p.v.Issuer(r.Key) != nil}
 		change.effects(p.say)
 	}
 	first := body.Keys[0]

@@ -114,6 +114,7 @@ type keyChange struct {
 	versions      []uint64         // the existing versions that the change affects
 	node          lifecycle.NodeID // if set, the change affects only this node's key pairs
 	replaces      bool             // a new version takes over
+	omitJWKS      bool             // the description is for someone who deals with CA certificates
 }
 
 // previewStop is the preview of a command that stops whole versions from signing.
@@ -136,7 +137,9 @@ func (k *keyChange) effects(say func(string, ...any)) {
 	} else {
 		k.describeVersions(say)
 	}
-	k.describeJWKS(say)
+	if !k.omitJWKS {
+		k.describeJWKS(say)
+	}
 	key := k.after.Key(k.key)
 	if key.Pause != nil && k.before.Key(k.key).Pause == nil {
 		say("the rotation of %s would be paused", k.key)

@@ -150,8 +150,8 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 		return showBulk(s, b)
 	}
 	if b.Count > 0 {
-		s.Notef("%s", b.summary())
-		if err := s.Confirm(fmt.Sprintf("This will revoke %d certificates (preview with --plan)", b.Count), fmt.Sprint(b.Count)); err != nil {
+		s.Notef("%s", b.summary(s))
+		if err := s.Confirm(fmt.Sprintf("This will revoke %s (preview with --plan)", countOf(s, b.Count, "certificate")), fmt.Sprint(b.Count)); err != nil {
 			return err
 		}
 	}
@@ -196,8 +196,17 @@ func showBulk(s *cmdutil.Session, b *bulk) error {
 }
 
 // summary describes the plan in one line for the confirmation.
-func (b *bulk) summary() string {
-	return fmt.Sprintf("%d certificates issued by %s to %d principals, starting with %s", b.Count, strings.Join(output.SortedKeys(b.Issuers), ", "), len(b.Requesters), b.Sample[0])
+func (b *bulk) summary(s *cmdutil.Session) string {
+	return fmt.Sprintf("%s issued by %s to %s, starting with %s", countOf(s, b.Count, "certificate"),
+		strings.Join(output.SortedKeys(b.Issuers), ", "), countOf(s, len(b.Requesters), "principal"), b.Sample[0])
+}
+
+// countOf counts a noun in a message for stderr. Scripts always get the plural, which they may match.
+func countOf(s *cmdutil.Session, n int, noun string) string {
+	if s.ReplacesReceipts() {
+		return output.Count(n, noun)
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // listedIn looks up the certificates that a file lists. If one serial number is unknown, it

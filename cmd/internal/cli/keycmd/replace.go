@@ -63,6 +63,9 @@ func replaceKey(s *cmdutil.Session) error {
 }
 
 func printReplaced(s *cmdutil.Session, op *wire.Operation) error {
+	if len(op.Versions) == 0 { // every version was already revoked
+		s.Sentence = "Replaced {name}"
+	}
 	view := operation.Result(s, op)
 	explainUncertified(s, view.Summary, op, op.NewVersion)
 	return s.Print(view)
