@@ -192,7 +192,7 @@ func (c *chainCheck) rejectedSiblings(key lifecycle.KeyID, related []*lifecycle.
 
 // hasExpired reports whether nothing that a CA has signed can still be verified.
 func (c *chainCheck) hasExpired(ca *lifecycle.CACert) bool {
-	return c.now > ca.NotAfter && !c.view.CertTally(ca.KID).Lasting
+	return c.now > c.view.LastCAExpiry(ca) && !c.view.CertTally(ca.KID).Lasting
 }
 
 // kids returns the kids of a trust set whose certificates the verifier can check. It includes those

@@ -56,7 +56,7 @@ type search struct {
 
 // InUse reports whether verifiers need the CRL of ca.
 func (d *Dependents) InUse(c Cluster, ca *lifecycle.CACert) bool {
-	if c.Now > ca.NotAfter || !c.View.NeedsRevocationData(ca, c.Now) {
+	if c.Now > c.View.RevocationDataUntil(ca) || !c.View.NeedsRevocationData(ca, c.Now) {
 		return false
 	}
 	if d.usedDirectly(c, ca) {
@@ -69,7 +69,7 @@ func (d *Dependents) InUse(c Cluster, ca *lifecycle.CACert) bool {
 		if cross, ok := c.View.CrossLink(below); ok && cross.Signer == ca && cross.Valid(c.Now) {
 			return true
 		}
-		return below != ca && slices.Contains(Chain(c.View, below), ca) && c.Now <= below.NotAfter && c.DistrustedAt(below) == 0 && d.usedDirectly(c, below)
+		return below != ca && slices.Contains(Chain(c.View, below), ca) && c.Now <= c.View.RevocationDataUntil(below) && c.DistrustedAt(below) == 0 && d.usedDirectly(c, below)
 	})
 }
 

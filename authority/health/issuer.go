@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -18,12 +19,12 @@ func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 	problems := c.lostCAProblems()
 	validity := newFailureValidity(c.View, c.Now)
 	for _, ca := range c.View.CACerts("") {
-		expired := c.Now > ca.NotAfter
+		expired := c.Now > c.View.RevocationDataUntil(ca)
 		if expired && c.Now > c.View.CertTally(ca.KID).LastNotAfter { // those with an earlier chain may outlast it
 			continue
 		}
 		if d := validity.failedLink(ca); d != nil && dependents.hasUnrenewed(validity, ca, chainHasFailed) {
-			problems = append(problems, unverifiable(ca, d, c.reissueHint(d.CA)))
+			problems = append(problems, unverifiable(ca, d, c.failedChainHint(ca, d)))
 		} else {
 			problems = append(problems, validity.originalChainProblems(ca, dependents)...)
 		}
@@ -44,6 +45,15 @@ func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 		}
 	}
 	return problems
+}
+
+// failedChainHint returns what to do about the certificates of ca, whose current chain has failed.
+func (c Cluster) failedChainHint(ca *lifecycle.CACert, d *Deadline) string {
+	if slices.ContainsFunc(Chain(c.View, ca), c.awaitsFormat9) {
+		return alternatives(c.reissueHint(d.CA), "to continue the CRLs and OCSP responses for those with an earlier chain, "+
+			"upgrade every node and run chancery cluster raise-format")
+	}
+	return c.reissueHint(d.CA)
 }
 
 func unverifiable(ca *lifecycle.CACert, d *Deadline, hint string) Problem {

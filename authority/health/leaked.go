@@ -108,7 +108,7 @@ func (p *problems) revokedWithoutLeak(kid string) bool {
 		return false
 	}
 	ca := p.View.CACertByKID(kid)
-	if ca != nil && p.Now > ca.NotAfter {
+	if ca != nil && p.Now > p.View.LastCAExpiry(ca) {
 		return false // verifiers reject an expired CA anyway
 	}
 	return p.View.RevokedInChain(ca) != nil || slices.Contains(p.View.RevokedVersions(ver.Key, []uint64{ver.Number}).KIDs, kid)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -65,6 +66,9 @@ func (v *Validity) linkDeadline(link state.CALink) *Deadline {
 		revokedAt = min(r.At, cmp.Or(revokedAt, r.At))
 	}
 	d := c.deadline(ca, revokedAt)
+	if d != nil && d.Cause == CRLOverdue && c.awaitsFormat9(ca) {
+		d = nil // revocationDataEnd has the cause
+	}
 	switch {
 	case revokedAt != 0:
 	case !v.permanent:
@@ -84,9 +88,7 @@ func (v *Validity) expiry(link state.CALink) (first *Deadline) {
 	add := func(notBefore, notAfter lifecycle.Instant) {
 		first = earlier(first, &Deadline{At: notAfter, Since: notBefore, Cause: CAExpired, CA: link.CA})
 	}
-	if v.cluster.Now > link.CA.NotAfter { // its CRL is no longer served
-		add(link.CA.NotBefore, link.CA.NotAfter)
-	}
+	first = v.revocationDataEnd(link)
 	if link.Binding.At == 0 {
 		return first // it may have been replaced long before it expired
 	}
@@ -102,6 +104,26 @@ func (v *Validity) expiry(link state.CALink) (first *Deadline) {
 		add(cert.NotBefore, cert.NotAfter)
 	}
 	return first
+}
+
+// revocationDataEnd returns when the key of a link stops signing CRLs and OCSP responses. It returns nil if
+// that is neither past nor about to cut the link short.
+func (v *Validity) revocationDataEnd(link state.CALink) *Deadline {
+	c, ca := v.cluster, link.CA
+	until := c.View.RevocationDataUntil(ca)
+	cutShort := until < link.Own().NotAfter && link.Kind == state.LinkFormer
+	if c.Now <= until {
+		mayBeRenewed := c.View.Issuer(ca.Issuer).Kind == lifecycle.IssuingIssuer && c.Now < report.LateAfter(ca.NotBefore, ca.NotAfter)
+		if !cutShort || v.permanent || mayBeRenewed || c.Now.Add(expiryNotice) < until {
+			return nil
+		}
+	}
+	return &Deadline{At: until, Since: ca.NotBefore, Cause: CAExpired, CA: ca, needsFormat9: cutShort && until < c.View.LastCAExpiry(ca)}
+}
+
+// awaitsFormat9 reports whether a CA key has stopped its CRLs and OCSP only because the format is too low.
+func (c Cluster) awaitsFormat9(ca *lifecycle.CACert) bool {
+	return c.View.RevocationDataUntil(ca) < c.Now && c.Now <= c.View.LastCAExpiry(ca)
 }
 
 // newestRoot returns the root of a link, or that of the current link if it has the same key.

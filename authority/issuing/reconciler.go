@@ -80,7 +80,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 	}
 	tasks = slices.Concat(tasks, crossTasks(v, self, now), instanceTasks(v, self, now), responderTasks(v, self, now))
 	tasks = slices.DeleteFunc(tasks, func(t Task) bool {
-		if t.Kind == lifecycle.ProfileOCSP && earlierChain(v, t.Parent, now) != nil {
+		if t.Kind == lifecycle.ProfileOCSP && earlierChain(v, t.Parent, t.Former, now) != nil {
 			return false
 		}
 		return chainExpired(v, t.Parent, now)
@@ -173,7 +173,7 @@ func responderTasks(v *state.View, self lifecycle.NodeID, now lifecycle.Instant)
 		} else if ca.Node != self {
 			continue
 		}
-		if rank < 0 || !mayCertifyResponders(v, ca, now) || now >= ca.NotAfter || ver == nil || is == nil {
+		if rank < 0 || ver == nil || is == nil || now >= v.RevocationDataUntil(ca) || !mayCertifyResponders(v, ca, now) {
 			continue
 		}
 		if i := v.Instance(ca.Issuer, ca.Version, self); i == nil || !v.MayUphold(i, ver) {
@@ -188,12 +188,13 @@ func responderTasks(v *state.View, self lifecycle.NodeID, now lifecycle.Instant)
 				continue
 			}
 			for _, under := range append([][]byte{nil}, former...) {
-				mark, by := "", ca.DER
+				mark, by, until := "", ca.DER, v.RevocationDataUntil(ca)
 				if under != nil {
-					mark, by = state.NameMark(subjectOf(under)), under
+					cert, _ := lifecycle.ReadCertificate(under) // FormerCAs has read it
+					mark, by, until = state.NameMark(cert.Subject), under, min(until, cert.NotAfter)
 				}
 				have := v.ResponderUnder(ca.KID, n.ID, mark)
-				if have == nil || now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 && have.NotAfter < ca.NotAfter || !sameKey(have, n) || len(former) > 0 && !issuedUnder(have.DER, by) {
+				if have == nil || now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 && have.NotAfter < until || !sameKey(have, n) || len(former) > 0 && !issuedUnder(have.DER, by) {
 					tasks = append(tasks, Task{Kind: lifecycle.ProfileOCSP, Issuer: is, Node: n, Parent: ca, Former: under, Rank: rank})
 				}
 			}

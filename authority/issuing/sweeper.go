@@ -149,7 +149,7 @@ func RestorableUntil(v *state.View, ca *lifecycle.CACert) lifecycle.Instant {
 	case ver.State == lifecycle.Deactivated && !ver.Provenance().External():
 		return v.ListedUntil(ca.Issuer, ca.Version)
 	}
-	return ca.NotAfter
+	return v.RevocationDataUntil(ca)
 }
 
 // VerifiableUntil returns when verifiers stop accepting the certificates of an instance

@@ -111,7 +111,7 @@ func (c *healthCollector) Collect(out chan<- prometheus.Metric) {
 		emit(pkiDeadline, int(lifecycle.Milliseconds(at-h.Now)/lifecycle.Second), string(issuer))
 	}
 	for _, ca := range h.View.CACerts("") {
-		if h.Now > ca.NotAfter {
+		if h.Now > h.View.RevocationDataUntil(ca) {
 			continue
 		}
 		l, signers := h.CRL(ca), 0

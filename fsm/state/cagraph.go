@@ -137,6 +137,32 @@ func (v *View) NeedsRevocationData(ca *lifecycle.CACert, now lifecycle.Instant) 
 	return v.CADistrustedAt(ca) == 0 || v.HasValidChain(ca, now)
 }
 
+// LastCAExpiry returns when the last certificate expires that a CA key has issued with. After a move or
+// an import, an earlier one can outlast the current one. It reads only hot rows.
+func (r rows) LastCAExpiry(ca *lifecycle.CACert) lifecycle.Instant {
+	last := ca.NotAfter
+	for _, binding := range ca.FormerBindings {
+		last = max(last, binding.NotAfter)
+	}
+	for _, replaced := range ca.Replaced {
+		last = max(last, replaced.NotAfter)
+	}
+	for _, moved := range r.Issuer(ca.Issuer).ExternalCerts {
+		if moved.KID == ca.KID {
+			last = max(last, moved.NotAfter)
+		}
+	}
+	return last
+}
+
+// RevocationDataUntil returns until when a CA key signs CRLs and certifies OCSP responders.
+func (r rows) RevocationDataUntil(ca *lifecycle.CACert) lifecycle.Instant {
+	if r.Cluster().Format < command.Format9 {
+		return ca.NotAfter
+	}
+	return r.LastCAExpiry(ca)
+}
+
 // HasValidChain reports whether any chain of a CA key is free of revocations, holds and distrusted
 // keys. After a read error, it assumes so.
 func (v *View) HasValidChain(ca *lifecycle.CACert, now lifecycle.Instant) bool {
@@ -160,7 +186,7 @@ func (v *View) ReadChainIssuers(name lifecycle.KeyID, now lifecycle.Instant) ([]
 	issuers := reachable(name, func(name lifecycle.KeyID) (parents []lifecycle.KeyID) {
 		assigned := v.assignedParents(name)
 		for _, ca := range v.CACerts(name) {
-			if now <= ca.NotAfter {
+			if now <= v.RevocationDataUntil(ca) {
 				signers, err := v.crossSigners(ca, now)
 				failed = cmp.Or(failed, err)
 				parents = append(parents, slices.Concat(v.certifiersOf(ca), assigned, signers)...)

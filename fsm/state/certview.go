@@ -46,11 +46,11 @@ func (v *View) ListedUntil(key lifecycle.KeyID, version uint64) (until lifecycle
 	for _, i := range v.Instances(key, version) {
 		if ca := v.CACert(key, version, i.Node); ca != nil && (ca.Revocation == nil || v.mayOutliveRevocation(ca)) {
 			t := v.CertTally(ca.KID)
-			last := t.LastNotAfter
-			if t.Lasting {
-				last = ca.NotAfter
+			last := v.RevocationDataUntil(ca)
+			if !t.Lasting {
+				last = min(last, t.LastNotAfter)
 			}
-			until = max(until, min(ca.NotAfter, last))
+			until = max(until, last)
 		}
 	}
 	return until

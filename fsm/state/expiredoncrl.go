@@ -17,12 +17,12 @@ func (x *tx) staysOnCRL(c *lifecycle.Certificate) bool {
 	}
 	holder := x.holder(c.IssuerKID)
 	ca := x.CACert(holder.Key, holder.Version, holder.Node)
-	return ca != nil && x.clock <= ca.NotAfter && lifecycle.SignsForLater(x.coldGet(TableCertDERs, serialKey(c.Serial)))
+	return ca != nil && x.clock <= x.RevocationDataUntil(ca) && lifecycle.SignsForLater(x.coldGet(TableCertDERs, serialKey(c.Serial)))
 }
 
 // staysOnCRL is the same for readers of a View.
 func (v *View) staysOnCRL(r Reader, ca *lifecycle.CACert, s lifecycle.Serial) bool {
-	return v.Cluster().Format >= command.Format4 && v.Clock() <= ca.NotAfter && lifecycle.SignsForLater(r.Get(TableCertDERs, serialKey(s)))
+	return v.Cluster().Format >= command.Format4 && v.Clock() <= v.RevocationDataUntil(ca) && lifecycle.SignsForLater(r.Get(TableCertDERs, serialKey(s)))
 }
 
 // mayStayOnCRL reports whether the instance still has to be checked for such certificates.

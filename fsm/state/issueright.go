@@ -92,7 +92,7 @@ func (x *tx) checkWithinCA(is *lifecycle.Issuer, it *command.IssueItem) Outcome 
 	switch {
 	case ca == nil:
 		return refuse(NoCACertificate, name, "the instance has no CA certificate yet")
-	case it.NotAfter > ca.NotAfter:
+	case it.NotAfter > x.issuesUntil(ca, it.Profile):
 		return refuse(OutlivesCA, name, "it would end at %s, after its CA certificate at %s", it.NotAfter, ca.NotAfter)
 	case it.NotBefore < ca.NotBefore:
 		return refuse(OutlivesCA, name, "it would begin at %s, before its CA certificate at %s", it.NotBefore, ca.NotBefore)
@@ -100,6 +100,14 @@ func (x *tx) checkWithinCA(is *lifecycle.Issuer, it *command.IssueItem) Outcome 
 		return refuse(CertificateExpired, name, "it would have ended at %s already", it.NotAfter)
 	}
 	return x.checkScopedCompromise(it)
+}
+
+// issuesUntil returns when a CA key's certificates of a profile must expire at the latest.
+func (x *tx) issuesUntil(ca *lifecycle.CACert, profile string) lifecycle.Instant {
+	if profile == lifecycle.ProfileOCSP {
+		return x.RevocationDataUntil(ca)
+	}
+	return ca.NotAfter
 }
 
 // checkKeyOwner refuses a public key that is compromised or was certified for another
@@ -205,7 +213,7 @@ func (x *tx) checkX509Right(node *lifecycle.Node, version uint64, c *lifecycle.C
 		return refuse(NoCACertificate, name, "the instance of node %s has no CA certificate", node.Name)
 	case ca.Revocation != nil && (!survivesRevocation || x.CACompromise(ca) != nil):
 		return refuse(NoCACertificate, name, "the CA certificate of node %s is on the CRL since %s (%s)", node.Name, ca.Revocation.At, ca.Revocation.Reason)
-	case x.clock > ca.NotAfter:
+	case x.clock > x.issuesUntil(ca, c.Profile):
 		return refuse(NoCACertificate, name, "the CA certificate of node %s ended at %s", node.Name, ca.NotAfter)
 	case c.Profile != lifecycle.ProfileOCSP && x.enforces(command.Format7) && x.enforcedRevocation(ca) != nil: // rightToSign covers only callers
 		return refuse(NoCACertificate, name, "a CA in the chain of node %s was revoked or put on hold", node.Name)

@@ -5,8 +5,10 @@ import (
 	"encoding/hex"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -283,5 +285,52 @@ func (w *world) checkLeafDates(l *leaf, lateRenewals []wire.DueRenewal) {
 	}
 	if !slices.ContainsFunc(lateRenewals, func(r wire.DueRenewal) bool { return string(r.ID) == shown.Serial && !r.Due.Time().After(end) }) {
 		broken("leaf-not-late", "%s stops verifying at %s, but the late renewals omit it, or have a later date", l.describe(), end)
+	}
+}
+
+// outlastsCA reports whether the current certificate has expired of an issuer's key that has signed a
+// part of the chain.
+func (w *world) outlastsCA(ch chain) bool {
+	return slices.ContainsFunc(ch, func(c *certificate) bool {
+		return c.signer.issuer != nil && w.clock.Now().After(c.signer.current.NotAfter)
+	})
+}
+
+// checkStoppedCRLs requires that cert status and status give the cause and the remedy, if a certificate
+// fails only because it outlasts the current certificate of a CA before format 9.
+func (w *world) checkStoppedCRLs(l *leaf) {
+	ch := l.delivered.direct()
+	if !w.outlastsCA(ch) || l.unrecorded || !w.intactFromFormat9(ch) || l.forbiddenBy(ch.toRoot()) {
+		return
+	}
+	if w.format >= command.Format9 {
+		w.done["outlasts-ca"] = true // the other rules require that it verifies, and that OCSP responds
+		return
+	}
+	w.done["outlasts-ca-before-format-9"] = true
+	const remedy = "cluster raise-format"
+	if d := w.statusOf(l).Deadline; d == nil || !d.Passed || !strings.Contains(d.Detail, remedy) {
+		broken("stopped-crl-status", "a CA of %s signs no CRLs before format 9, but its status has the deadline %v", l.describe(), d)
+	}
+	explains := func(p wire.Problem) bool { return strings.Contains(p.Message+p.Hint, remedy) }
+	if !l.renewed && !w.isReissued(l) && !slices.ContainsFunc(w.problems, explains) {
+		broken("stopped-crl-problem", "a CA of %s signs no CRLs before format 9, but status does not report that", l.describe())
+	}
+}
+
+// TestMoveBelowRootThatExpiresSooner waits until a moved CA's newest certificate has expired, and then
+// revokes a certificate with its earlier chain. Random histories rarely get there.
+func TestMoveBelowRootThatExpiresSooner(t *testing.T) {
+	var history []step
+	for name := range strings.FieldsSeq("create-root create offline-root import move wait raise-format raise-format revoke-leaf wait") {
+		history = append(history, step{len(history) + 1, operationNamed(name)})
+	}
+	for name, seed := range map[string]int{"shared key": 304, "distributed key": 356} { // they begin in format 7
+		t.Run(name, func(t *testing.T) {
+			r := play(t, scenario{seed: seed, varied: true}, history)
+			if r.violation != nil || !r.done["outlasts-ca-before-format-9"] || !r.done["outlasts-ca"] || !r.done["revoke-leaf"] {
+				t.Errorf("want certificates that outlast their CA, before and after format 9: %s", r)
+			}
+		})
 	}
 }

@@ -40,14 +40,8 @@ func (w *world) mayHaveAnyChain(l *leaf) bool {
 	return l.unstored && w.clock.Now().Before(l.NotAfter.Add(day))
 }
 
-// stoppedSigning reports whether the current certificate of an issuer's key has expired. The key then
-// signs no CRLs and certifies no responders, even if an earlier certificate is still valid.
-func (w *world) stoppedSigning(k *caKey) bool {
-	return k.issuer != nil && w.clock.Now().After(k.current.NotAfter)
-}
-
 // certifiesResponders reports whether a key must renew its OCSP responders. A lost or suspended one
 // cannot. Before format 8, neither can one whose current certificate is revoked: see the upgrade notes.
 func (w *world) certifiesResponders(k *caKey) bool {
-	return !k.disturbed && !w.stoppedSigning(k) && (w.format > command.Format7 || !k.currentChain().condemned())
+	return !k.disturbed && (w.format > command.Format7 || !k.currentChain().condemned())
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -52,6 +53,7 @@ func (w *world) checkRules() {
 		w.checkIssuerFiles(l, got)
 		w.checkStatus(l, got)
 		w.checkLeafDates(l, late)
+		w.checkStoppedCRLs(l)
 		if w.isDue(l, fmt.Sprint(got, l.revoked, l.signer.ended, l.signer.compromised, l.delivered.condemned())) {
 			w.checkOCSP(l, got)
 			w.checkLeafReport(l)
@@ -133,8 +135,12 @@ func (w *world) untouched(ch chain) bool {
 
 // intact is untouched, except that the root may have got narrower limits.
 func (w *world) intact(ch chain) bool {
+	return w.intactFromFormat9(ch) && (w.format >= command.Format9 || !w.outlastsCA(ch)) // see checkStoppedCRLs
+}
+
+func (w *world) intactFromFormat9(ch chain) bool {
 	for _, c := range ch {
-		if c.revoked != "" || c.signer.disturbed || !w.published.current(c.Certificate) || w.stoppedSigning(c.signer) {
+		if c.revoked != "" || c.signer.disturbed || !w.published.current(c.Certificate) {
 			return false
 		}
 		if c.signer.issuer == nil {

@@ -46,7 +46,7 @@ func (c *call) liveHealth(v *state.View) health.Cluster {
 func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 	h, cas := c.liveHealth(c.snap.View), []wire.CAHealth{}
 	for _, ca := range slices.Backward(c.snap.CACerts(issuer)) {
-		if h.Now > ca.NotAfter {
+		if h.Now > h.View.RevocationDataUntil(ca) {
 			continue
 		}
 		l := h.CRL(ca)

@@ -36,7 +36,7 @@ func (c *call) lossOf(v *state.View, n *lifecycle.Node, gone map[lifecycle.KeyID
 	for _, ca := range v.CACerts("") {
 		retiredRoot := ca.IsRoot() && v.Version(ca.Issuer, ca.Version).Distrusts()
 		accepted := ca.Revocation == nil || v.NeedsRevocationData(ca, c.now())
-		if !retiredRoot && dependsOn(v, ca, n.ID) && ends(ca.Issuer, ca.Version) && accepted && c.now() <= ca.NotAfter {
+		if !retiredRoot && dependsOn(v, ca, n.ID) && ends(ca.Issuer, ca.Version) && accepted && c.now() <= v.RevocationDataUntil(ca) {
 			lost := c.lostIssuer(l, v, ca, n.ID)
 			above := v.CurrentLink(ca).Parent()
 			if above != nil && above.KID != ca.KID && (dependsOn(v, above, n.ID) && ends(above.Issuer, above.Version) || isGone(v, above)) {

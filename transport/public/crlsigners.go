@@ -45,7 +45,7 @@ func listCRLSigners(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) 
 	}
 	for _, issuer := range issuers {
 		for _, ca := range v.CACerts(issuer) {
-			if now > ca.NotAfter || crl.Obsolete(v, ca, now) {
+			if now > v.RevocationDataUntil(ca) || crl.Obsolete(v, ca, now) {
 				continue
 			}
 			former, err := v.FormerCAs(ca)

@@ -112,7 +112,7 @@ func (p *Public) openBundle(name lifecycle.KeyID) (crlBundle, error) {
 func (p *Public) openLists(v *state.View, issuers []lifecycle.KeyID, now lifecycle.Instant) (open crlBundle, err error) {
 	for _, issuer := range issuers {
 		for _, ca := range activeCAsFirst(v, issuer) {
-			if now > ca.NotAfter || crl.Obsolete(v, ca, now) {
+			if now > v.RevocationDataUntil(ca) || crl.Obsolete(v, ca, now) {
 				continue
 			}
 			kids, err := crl.KIDs(v, ca)

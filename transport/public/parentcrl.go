@@ -84,7 +84,7 @@ func parentCRLs(v *state.View, issuers []lifecycle.KeyID, now lifecycle.Instant)
 	for _, issuer := range issuers {
 		for _, ca := range v.CACerts(issuer) {
 			for _, row := range append(v.CurrentLink(ca).ParentCRLs, v.FormerParentCRLs(ca, now)...) {
-				if now <= ca.NotAfter && !slices.Contains(crls, row) {
+				if now <= v.RevocationDataUntil(ca) && !slices.Contains(crls, row) {
 					crls = append(crls, row)
 				}
 			}

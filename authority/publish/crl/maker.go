@@ -240,7 +240,7 @@ func (m *Maker) signNow(ctx context.Context, v *state.View, is *lifecycle.Issuer
 	}
 	version := v.Version(ca.Issuer, ca.Version)
 	i := v.Instance(ca.Issuer, ca.Version, m.Ledger.NodeID())
-	if version == nil || i == nil || !v.MayUphold(i, version) || m.Clock().After(time.UnixMilli(int64(ca.NotAfter))) {
+	if version == nil || i == nil || !v.MayUphold(i, version) || m.Clock().After(time.UnixMilli(int64(v.RevocationDataUntil(ca)))) {
 		return m.refetchOwn(ctx, v, ca, shard), nil // it signs nothing any more; its last list is served until it expires
 	}
 	// An imported CRL is not backdated. Verifiers would reject a successor that is dated in the future.

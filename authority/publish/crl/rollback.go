@@ -72,7 +72,7 @@ func (g *RollbackGate) CheckReady() error {
 	for _, is := range v.Issuers() {
 		for _, ca := range v.CACerts(is.Name) {
 			for _, shard := range shardsOf(is) {
-				if err := g.Check(ca.KID, shard); err != nil && v.Clock() <= ca.NotAfter && len(v.CASigners(ca)) > 0 {
+				if err := g.Check(ca.KID, shard); err != nil && v.Clock() <= v.RevocationDataUntil(ca) && len(v.CASigners(ca)) > 0 {
 					return err
 				}
 			}

@@ -77,7 +77,7 @@ func (g *StartGate) Run(ctx context.Context) error {
 func (g *StartGate) findMissed(v *state.View) (missed []missedCRL) {
 	for _, is := range v.Issuers() {
 		for _, ca := range v.CACerts(is.Name) {
-			if v.Clock() > ca.NotAfter || len(v.CASigners(ca)) == 0 {
+			if v.Clock() > v.RevocationDataUntil(ca) || len(v.CASigners(ca)) == 0 {
 				continue // its last CRL may not exist anywhere
 			}
 			for _, shard := range shardsOf(is) {

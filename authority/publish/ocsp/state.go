@@ -56,6 +56,7 @@ func splitKID(s string) (kid, mark string) {
 type storedDelegate struct {
 	rev       uint64
 	directory *Directory
+	caExpired bool // responses then have an earlier certificate of the CA
 	*Delegate
 }
 
@@ -149,12 +150,14 @@ func (s *State) Delegate(kid string) *Delegate {
 	if row == nil {
 		return nil
 	}
+	ca := v.CACertByKID(base)
+	caExpired := ca != nil && v.Clock() > ca.NotAfter
 	if found, ok := s.delegates.Load(kid); ok {
-		if h := found.(*storedDelegate); h.rev == row.Rev && h.directory == directory { //nolint:forcetypeassert // nothing else is stored
+		if h := found.(*storedDelegate); h.rev == row.Rev && h.directory == directory && h.caExpired == caExpired { //nolint:forcetypeassert // nothing else is stored
 			return h.Delegate
 		}
 	}
-	h := &storedDelegate{rev: row.Rev, directory: directory}
+	h := &storedDelegate{rev: row.Rev, directory: directory, caExpired: caExpired}
 	if bytes.Equal(row.SPKIHash, s.spkiHash[:]) { // otherwise it is for a former key of this node
 		var err error
 		if h.Delegate, err = NewDelegate(s.private, row.DER, above(v, base, current.former[kid])...); err != nil {
