@@ -12,13 +12,16 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// preparedCA is a parsed CA certificate, valid for one set of chains and one list of links.
+// preparedCA is a parsed CA certificate, valid for one set of chains, the settings of their roots, and one list of links.
 type preparedCA struct {
 	rows   []*lifecycle.CACert // its chain, followed by the root that cross-signs it, if any
 	cross  []byte              // the cross-certificate
 	links  pki.Links
 	chains []calimits.Chain
 	ca     *pki.CA // drafts by the direct chain
+
+	rootsRev uint64 // see rootsRevision
+	narrowed []narrowing
 }
 
 // prepareCA prepares the CA certificate of an instance for drafting.
@@ -43,16 +46,22 @@ func (s *Service) prepare(v *state.View, row *lifecycle.CACert) (*preparedCA, er
 		link, _ := v.CrossLink(rows[len(rows)-1]) // it has one
 		rows = append(rows, link.Signer)
 	}
+	rootsRev := rootsRevision(v, rows)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.cas[row.KID]; p != nil && slices.EqualFunc(p.rows, rows, sameCertificates) && bytes.Equal(p.cross, cross) && p.links.Equal(links) {
+	if p := s.cas[row.KID]; p != nil && p.rootsRev == rootsRev && slices.EqualFunc(p.rows, rows, sameCertificates) && bytes.Equal(p.cross, cross) && p.links.Equal(links) {
 		return p, nil
 	}
 	k, err := authority.FindKey(v, string(row.Issuer))
 	if err != nil {
 		return nil, err
 	}
-	chains, err := calimits.Graph{View: v, Now: v.Clock()}.Chains(row)
+	graph := calimits.Graph{View: v, Now: v.Clock()}
+	chains, err := graph.Chains(row)
+	if err != nil {
+		return nil, err
+	}
+	narrowed, err := narrowings(graph, row, chains)
 	if err != nil {
 		return nil, err
 	}
@@ -66,8 +75,18 @@ func (s *Service) prepare(v *state.View, row *lifecycle.CACert) (*preparedCA, er
 			delete(s.cas, kid)
 		}
 	}
-	s.cas[row.KID] = &preparedCA{rows, cross, links, chains, ca}
+	s.cas[row.KID] = &preparedCA{rows, cross, links, chains, ca, rootsRev, narrowed}
 	return s.cas[row.KID], nil
+}
+
+// rootsRevision returns the log index of the last change to the settings of a root among rows.
+func rootsRevision(v *state.View, rows []*lifecycle.CACert) (rev uint64) {
+	for _, row := range rows {
+		if row.IsRoot() {
+			rev = max(rev, v.Issuer(row.Issuer).Rev)
+		}
+	}
+	return rev
 }
 
 func sameCertificates(a, b *lifecycle.CACert) bool {

@@ -418,7 +418,7 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 		return audit.CertificateDetail(j.item.Serial.String(), time.UnixMilli(int64(j.item.NotAfter)), j.Caller.Shown)
 	}
 	st.Record = func(ctx context.Context, sig []byte) (uint64, error) {
-		s.noteCrossSigner(j)
+		s.noteLimits(j)
 		if j.unstored != nil {
 			return 0, s.assembleUnstored(j, sig)
 		}

@@ -15,41 +15,96 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// noteCrossSigner adds the warning of crossWarning to a signed certificate. It also logs it, because
-// ACME, EST and the cluster's own certificates have no other place for it.
-func (s *Service) noteCrossSigner(j *issuance) {
+// noteLimits adds limitWarnings to a signed certificate. It also logs them, because ACME, EST and the
+// cluster's own certificates have no other place for them.
+func (s *Service) noteLimits(j *issuance) {
 	v := s.Ledger.View()
 	row := v.CACertByKID(j.item.KID)
-	if row == nil || j.item.Profile == lifecycle.ProfileOCSP || state.ChainCrossCertificate(Chain(v, row)) == nil {
+	if row == nil || j.item.Profile == lifecycle.ProfileOCSP {
 		return
 	}
-	if warning := s.crossWarning(v, row, j.draft.Claims(), j.draft.NotAfter); warning != "" {
+	for _, warning := range s.limitWarnings(v, row, j.draft.Claims, j.draft.NotAfter) {
 		j.draft.Warnings = append(j.draft.Warnings, warning)
-		s.Logger.Warn("a cross-signing root rejects a new certificate", "issuer", row.Issuer, "serial", j.item.Serial.String(), "requester", j.item.Requester, "cause", warning)
+		s.Logger.Warn("a root rejects a new certificate, now or once it is re-signed", "issuer", row.Issuer, "serial", j.item.Serial.String(),
+			"requester", j.item.Requester, "cause", warning)
 	}
 }
 
-// withCrossWarning repeats the warning of crossWarning for a replayed request. is may be nil.
-func (s *Service) withCrossWarning(is *Issued) *Issued {
-	if is == nil || len(is.Chain) == 0 || state.ChainCrossCertificate(is.Chain) == nil {
+// withLimitWarnings repeats limitWarnings for a replayed request. is may be nil.
+func (s *Service) withLimitWarnings(is *Issued) *Issued {
+	if is == nil || len(is.Chain) == 0 {
 		return is
 	}
 	cert, err := x509.ParseCertificate(is.DER)
 	if err != nil {
 		return is // it was parsed when it was drafted
 	}
-	if warning := s.crossWarning(s.Ledger.View(), is.Chain[0], pki.ClaimsOf(cert), lifecycle.Instant(cert.NotAfter.UnixMilli())); warning != "" {
-		is.Warnings = append(is.Warnings, warning)
-	}
+	claims := func() *pki.Claims { return pki.ClaimsOf(cert) }
+	is.Warnings = append(is.Warnings, s.limitWarnings(s.Ledger.View(), is.Chain[0], claims, lifecycle.Instant(cert.NotAfter.UnixMilli()))...)
 	return is
 }
 
-// crossWarning returns why the root that has cross-signed the root of row rejects a certificate, or "".
-func (s *Service) crossWarning(v *state.View, row *lifecycle.CACert, claims *pki.Claims, notAfter lifecycle.Instant) string {
+// limitWarnings reports the roots that reject a certificate of row, although its own chain allows it today.
+func (s *Service) limitWarnings(v *state.View, row *lifecycle.CACert, readClaims func() *pki.Claims, notAfter lifecycle.Instant) (warnings []string) {
 	prepared, err := s.prepare(v, row)
 	if err != nil {
-		return fmt.Sprintf("the limits of the cross-signing root are unknown (%v): run chancery issuer show %s", err, row.Issuer)
+		return []string{fmt.Sprintf("the limits of its roots are unknown (%v): run chancery issuer show %s", err, row.Issuer)}
 	}
+	if len(prepared.chains) == 1 && len(prepared.narrowed) == 0 {
+		return nil
+	}
+	claims := readClaims()
+	if warning := crossWarning(v, prepared, claims, notAfter); warning != "" {
+		warnings = append(warnings, warning)
+	}
+	for _, n := range prepared.narrowed {
+		if warning := n.warning(v, claims); warning != "" {
+			warnings = append(warnings, warning)
+		}
+	}
+	return warnings
+}
+
+// A narrowing is a chain whose root has narrower limits in its settings than in its certificate.
+type narrowing struct{ current, resigned calimits.Chain }
+
+// narrowings returns the narrowing of each of the chains of row that has one.
+func narrowings(g calimits.Graph, row *lifecycle.CACert, chains []calimits.Chain) (all []narrowing, err error) {
+	for i, current := range chains {
+		root := g.View.Issuer(current.Root().Issuer)
+		if root == nil || root.Kind != lifecycle.RootIssuer {
+			continue
+		}
+		g.Terms = map[lifecycle.KeyID]*lifecycle.IssuerTerms{root.Name: &root.IssuerTerms}
+		resigned, err := g.Chains(row)
+		if err != nil {
+			return nil, err
+		}
+		if len(current.WiderThan(resigned[i])) > 0 {
+			all = append(all, narrowing{current, resigned[i]})
+		}
+	}
+	return all, nil
+}
+
+// warning returns why the re-signed root will reject a certificate that the current one allows, or "".
+func (n narrowing) warning(v *state.View, claims *pki.Claims) string {
+	violation, today := n.resigned.Check(claims), n.current.Check(claims)
+	if violation == nil || (today != nil && (!today.Partial || violation.Partial)) {
+		return ""
+	}
+	effect := "reject the certificate"
+	if violation.Partial {
+		effect += " for some of its purposes"
+	}
+	root := n.current.Root()
+	return fmt.Sprintf("verifiers will %s once root %s is re-signed with the limits in its settings, which happens by itself after %s: %s. "+
+		"Stay within those limits, or have them widened: chancery issuer show %[2]s",
+		effect, root.Issuer, calimits.RenewalAt(v.Issuer(root.Issuer), root.Row), violation.Reason)
+}
+
+// crossWarning returns why the root that has cross-signed the root of a CA rejects a certificate, or "".
+func crossWarning(v *state.View, prepared *preparedCA, claims *pki.Claims, notAfter lifecycle.Instant) string {
 	direct := prepared.chains[0]
 	for _, cross := range prepared.chains[1:] {
 		signer := cross.Root()

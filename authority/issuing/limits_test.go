@@ -387,3 +387,21 @@ func TestCrossSignerDecidesOnceRootIsWithdrawn(t *testing.T) {
 	c.checkLimits(outside, "permit only corp.test", "")
 	c.checkLimits(inside, "", "")
 }
+
+func TestIssuanceWarnsUntilNarrowedRootIsResigned(t *testing.T) {
+	c := newCluster(t)
+	c.createEdited("root", "")
+	c.createEdited("corp", "root")
+	matchWarnings(t, c.issueFor("corp", "db.other.test").Warnings) // the chain is cached from here on
+
+	c.setWarnings("root", editDNS("corp.test"))
+	matchWarnings(t, c.issueFor("corp", "web.corp.test").Warnings)
+	order := c.orderFor("corp", "db.other.test")
+	for range 2 { // the second is a replay
+		issued := must(c.live().issuing.Issue(t.Context(), order))
+		matchWarnings(t, issued.Warnings, `once root root is re-signed.*"db.other.test" is not permitted.*chancery issuer show root$`)
+	}
+
+	c.setWarnings("root", editDNS())
+	matchWarnings(t, c.issueFor("corp", "db.other.test").Warnings)
+}

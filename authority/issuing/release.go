@@ -26,7 +26,7 @@ func (s *Service) replay(ctx context.Context, order *Order, digest [32]byte, ver
 	}
 	// The caller or the certificate may have been revoked during the sync.
 	found, err = s.findEarlier(order, digest)
-	return s.withCrossWarning(found), err
+	return s.withLimitWarnings(found), err
 }
 
 // Download returns a stored certificate to its requester, whom the caller has authorized. An ACME

@@ -44,7 +44,7 @@ var otherKinds = map[string]string{
 var variants = strings.Fields(`singleton distributed shared escrow imported adopted same-subject mutual
 	import-root import-own-subordinate import-parent-later revoke-other-cert loaded
 	outside-root-expires outside-root-expires-without-kit chain-ends-first late-leaf accepts-revoked accepts-leaked
-	repeats-constraint widens move-with-inherited-limits renewal-forbidden status-warning uncertifiable
+	repeats-constraint widens move-with-inherited-limits renewal-forbidden status-warning uncertifiable issued-before-narrowing
 	exact-count-for-set exact-count-for-move exact-count-for-cross-sign compromise-revokes-key`)
 
 // limitVerdicts must each be the cause of a refusal, of a warning about a cross-signer, and of a status.

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/issuing"
@@ -140,9 +141,41 @@ func (w *world) checkEachRoot(l *leaf, warnings []string) {
 	}
 }
 
+var saysOnceResigned = regexp.MustCompile(`will reject .*once root (\S+) is re-signed`)
+
+// checkResignedRoots requires that the warnings of a new certificate specify exactly the roots that permit it
+// only until they are re-signed with their settings.
+func (w *world) checkResignedRoots(l *leaf, warnings []string) {
+	var warned, forbidding []string
+	for _, warning := range warnings {
+		warned = append(warned, saysOnceResigned.FindStringSubmatch(warning)[1])
+	}
+	for _, ch := range []chain{l.delivered.direct().toRoot(), l.delivered.toRoot()} {
+		cas, root := ch[:len(ch)-1], ch[len(ch)-1]
+		if path(append(slices.Clone(cas), chain{root}.withSettings()...).parsed()).judge(l.Certificate) == accepted {
+			continue
+		}
+		name := root.key.caName()
+		forbidding = append(forbidding, name)
+		if path(ch.parsed()).judge(l.Certificate) != accepted {
+			continue // see checkEachRoot
+		}
+		if !slices.Contains(warned, name) {
+			broken("resigned-unannounced", "the settings of %s forbid %s, but it was issued with the warnings %q", name, l.describe(), warnings)
+		}
+		w.done["issued-before-narrowing"] = true
+	}
+	for _, name := range warned {
+		if !slices.Contains(forbidding, name) {
+			broken("resigned-false", "the settings of %s permit %s, but it was issued with the warnings %q", name, l.describe(), warnings)
+		}
+	}
+}
+
 // checkFresh requires that a new certificate verifies with its issuer's files.
 func (w *world) checkFresh(l *leaf, warnings []string) {
-	w.checkEachRoot(l, warnings)
+	w.checkEachRoot(l, slices.DeleteFunc(slices.Clone(warnings), saysOnceResigned.MatchString))
+	w.checkResignedRoots(l, filter(warnings, saysOnceResigned.MatchString))
 	if l.delivered.condemned() {
 		broken("fresh-condemned", "%s was issued with a revoked certificate or key in its chain", l.describe())
 	}
