@@ -235,9 +235,7 @@ func (c Cluster) revokedLinks() (bySigner map[lifecycle.KeyID][]revokedLink, unr
 	bySigner = map[lifecycle.KeyID][]revokedLink{}
 	for _, ca := range c.View.CACerts("") {
 		revokesKey := func(r state.KeyRevocation) bool { return slices.Contains(r.KIDs, ca.KID) }
-		if c.View.CADistrustedAt(ca) != 0 && slices.ContainsFunc(c.View.KeyRevocations(ca.Issuer), revokesKey) {
-			continue // the revocation of its key asks more of a verifier
-		}
+		keyRevoked := c.View.CADistrustedAt(ca) != 0 && slices.ContainsFunc(c.View.KeyRevocations(ca.Issuer), revokesKey)
 		links, err := c.View.CALinks(ca)
 		if err != nil {
 			unreadable = err
@@ -246,6 +244,11 @@ func (c Cluster) revokedLinks() (bySigner map[lifecycle.KeyID][]revokedLink, unr
 		for _, link := range links {
 			r := link.Top().Revocation
 			if r == nil || link.Signer == nil {
+				continue
+			}
+			// The revocation of a key asks more of a verifier than that of its own certificate. It does
+			// not cover an outside CA above the key.
+			if keyRevoked && link.Parent() != nil {
 				continue
 			}
 			if c.Now > link.Top().NotAfter && !c.View.CertTally(ca.KID).Lasting {
