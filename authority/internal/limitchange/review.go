@@ -80,7 +80,7 @@ func (r Review) Set(ctx context.Context, name lifecycle.KeyID, terms *lifecycle.
 	if err != nil {
 		return append(warnings, unchecked(is.Name, err)...)
 	}
-	if s.atOnce || len(gainsOfSettings(is, terms)) > 0 {
+	if s.atOnce || len(gainsOfSettings(is, terms)) > 0 || replacesRetainedPurposes(is, terms) {
 		warnings = slices.Concat(warnings, r.widens(is.Name, all), r.widensLater(is.Name, all, after))
 	}
 	return slices.Concat(warnings, r.stranded(is.Name, all), r.breaks(ctx, all, outlook{when: s.when, resigned: r.resigning(is, terms),
@@ -91,6 +91,12 @@ func (r Review) Set(ctx context.Context, name lifecycle.KeyID, terms *lifecycle.
 // signed a narrower certificate than those, which alone makes no later change a widening.
 func gainsOfSettings(is *lifecycle.Issuer, terms *lifecycle.IssuerTerms) []pki.Widening {
 	return pki.ChainLimits{pki.LimitsOfTerms(terms)}.WiderThan(pki.ChainLimits{pki.LimitsOfTerms(&is.IssuerTerms)})
+}
+
+// replacesRetainedPurposes reports whether terms give a moved issuer its first purposes. Those replace
+// the ones that it has retained from its external certificate, and so may widen it.
+func replacesRetainedPurposes(is *lifecycle.Issuer, terms *lifecycle.IssuerTerms) bool {
+	return len(is.ExternalCerts) > 0 && len(is.ExtendedUsage) == 0 && len(terms.ExtendedUsage) > 0
 }
 
 // Move reviews a move that CheckMove has accepted.
