@@ -28,6 +28,13 @@ func (w *world) mustIssue(k *caKey) bool {
 	return k.current != nil && !k.disturbed && w.untouched(k.currentChain())
 }
 
+// hasValidChain reports whether no certificate in a key's current chain is revoked or has expired.
+func (w *world) hasValidChain(k *caKey) bool {
+	ch := k.currentChain()
+	expired := func(c *certificate) bool { return !w.published.current(c.Certificate) }
+	return len(ch) > 0 && !ch.condemned() && !slices.ContainsFunc(ch, expired)
+}
+
 // situationOf describes all certificates of the CAs in the current chains of some keys.
 func (w *world) situationOf(keys []*caKey) string {
 	var text []byte
@@ -65,8 +72,8 @@ func (w *world) checkIssuance(is *issuer) {
 			permitted = filter(orders, k.path().permits)
 			w.checkRefusal(k, profile)
 		}
-		if len(permitted) == 0 { // the limits of its chain contradict each other
-			mayIssue = mayIssue || w.mustIssue(k)
+		if len(permitted) == 0 { // its chain permits none of our orders, but may permit other names
+			mayIssue = mayIssue || w.hasValidChain(k)
 			continue
 		}
 		o := w.pickOrder(k, permitted)
