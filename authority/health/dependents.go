@@ -23,6 +23,7 @@ type Dependents struct {
 type searchID struct {
 	kid    string
 	filter searchFilter
+	until  lifecycle.Instant // with originalChainFails, the latest deadline that matches
 }
 
 // searchFilter selects certificates by their Deadline.
@@ -35,10 +36,11 @@ const (
 	outsideLimits
 )
 
-func (f searchFilter) matches(v *Validity, cert *lifecycle.Certificate) bool {
-	switch f {
+func (id searchID) matches(v *Validity, cert *lifecycle.Certificate) bool {
+	switch id.filter {
 	case originalChainFails:
-		return v.originalDeadline(cert) != nil
+		d := v.originalDeadline(cert)
+		return d != nil && d.At <= id.until
 	case chainHasFailed:
 		return v.End(cert) <= max(v.cluster.Now, v.cluster.View.Clock())
 	case outsideLimits:
@@ -100,7 +102,7 @@ func (d *Dependents) hasUnrenewed(v *Validity, ca *lifecycle.CACert, filter sear
 			inputs += fmt.Sprintln(deadline.CA.KID, deadline.At, deadline.At <= c.Now)
 		}
 	}
-	_, complete := d.findUnrenewed(v, searchID{ca.KID, filter}, inputs, state.DefaultCertPage)
+	_, complete := d.findUnrenewed(v, searchID{kid: ca.KID, filter: filter}, inputs, state.DefaultCertPage)
 	return !complete
 }
 
@@ -123,7 +125,7 @@ func (d *Dependents) findUnrenewed(v *Validity, id searchID, inputs string, limi
 	}
 	for _, cert := range page.Certificates {
 		inUse := cert.State == lifecycle.CertHeld || cert.ToRenew()
-		if !inUse || !id.filter.matches(v, cert) {
+		if !inUse || !id.matches(v, cert) {
 			continue
 		}
 		if reissued, err := v.Reissued(cert); err != nil || !reissued {

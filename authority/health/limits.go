@@ -185,7 +185,7 @@ func (p *problems) narrowedRoots() {
 		if changes == "" {
 			continue
 		}
-		if cert, _ := p.Dependents.findUnrenewed(validity, searchID{ca.KID, outsideLimits}, changes, state.DefaultCertPage); cert != nil {
+		if cert, _ := p.Dependents.findUnrenewed(validity, searchID{kid: ca.KID, filter: outsideLimits}, changes, state.DefaultCertPage); cert != nil {
 			p.record(Problem{Code: codeCertificatesOutsideLimits, Key: ca.Issuer,
 				Message: fmt.Sprintf("verifiers with the current roots reject certificates of %s; for one of them, %s", caName(ca), validity.CheckLimits(cert, nil).Deadline),
 				Hint:    fmt.Sprintf("find the unverifiable ones with chancery cert list --issuer %s, then replace or revoke them, or widen the root", ca.Issuer)}, string(ca.Issuer), "")

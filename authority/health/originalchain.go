@@ -2,6 +2,8 @@ package health
 
 import (
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -144,7 +146,7 @@ func (v *Validity) originalChainProblems(ca *lifecycle.CACert, dependents *Depen
 	for _, d := range deadlines {
 		inputs = append(inputs, d.At)
 	}
-	cert, complete := dependents.findUnrenewed(v, searchID{ca.KID, originalChainFails}, fmt.Sprint(inputs), state.MaxCertPage)
+	cert, complete := dependents.findFirstToFail(v, ca, deadlines, fmt.Sprint(inputs))
 	if complete {
 		return v.unstoredChainProblems(ca, deadlines)
 	}
@@ -165,4 +167,33 @@ func (v *Validity) originalChainProblems(ca *lifecycle.CACert, dependents *Depen
 		p.Code = CRLExpiring
 	}
 	return []Problem{p}
+}
+
+// findFirstToFail is findUnrenewed for the certificates whose original chain fails. It searches for the
+// earliest deadline first, so that a certificate that still verifies does not hide one that has failed.
+func (d *Dependents) findFirstToFail(v *Validity, ca *lifecycle.CACert, deadlines []*Deadline, inputs string) (found *lifecycle.Certificate, complete bool) {
+	var limits []lifecycle.Instant
+	for _, deadline := range deadlines {
+		limits = append(limits, deadline.At)
+	}
+	slices.Sort(limits)
+	limits = slices.Compact(limits)
+	limits[len(limits)-1] = math.MaxInt64
+	d.evictOtherDeadlines(ca.KID, limits)
+	for _, until := range limits {
+		found, complete = d.findUnrenewed(v, searchID{kid: ca.KID, filter: originalChainFails, until: until}, inputs, state.MaxCertPage)
+		if found != nil {
+			break
+		}
+	}
+	return found, complete
+}
+
+// evictOtherDeadlines deletes the searches for deadlines that a CA no longer has.
+func (d *Dependents) evictOtherDeadlines(kid string, current []lifecycle.Instant) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.searches, func(id searchID, _ search) bool {
+		return id.kid == kid && id.filter == originalChainFails && !slices.Contains(current, id.until)
+	})
 }
