@@ -112,6 +112,16 @@ func listOnCRL(r *reportCase) { writeCRL(r, 0) }
 // listOnLongCRL is listOnCRL for a CRL that is imported in two batches, with the certificate in the first.
 func listOnLongCRL(r *reportCase) { writeCRL(r, wire.MaxCRLBatch) }
 
+// saveParentWithCRL is listOnCRL for a parent CA that is still outside the cluster. It sets $PARENT to
+// a name for it, which is also that of its files.
+func saveParentWithCRL(r *reportCase) {
+	listOnCRL(r)
+	name, parent := fmt.Sprintf("ca-%03d", r.number), r.key().outside
+	r.vars["PARENT"] = name
+	r.writePrivateKey(name+".key", parent.Key)
+	r.writeFile(name+".pem", certificatePEM(parent.Cert.Raw))
+}
+
 func writeCRL(r *reportCase, otherEntries int) {
 	k, now := r.key(), time.Now()
 	entries := []x509.RevocationListEntry{{SerialNumber: k.cert.SerialNumber, RevocationTime: now.Add(-time.Minute), ReasonCode: lifecycle.KeyCompromise.Code()}}

@@ -334,6 +334,22 @@ func (r *reportCase) requireMatch(what, text, pattern string) {
 	}
 }
 
+// TestReportCompromiseWithImportedParent imports a CA whose CRL reports a key of the cluster. That is
+// no row of TestReportCompromise, because a backup from before the report lacks the CA.
+func TestReportCompromiseWithImportedParent(t *testing.T) {
+	t.Parallel()
+	method := byCommand("issuer create $PARENT --file $PARENT.key --public-key $PARENT.pem --crl $CRL --no-escrow" + ownedByPKI)
+	method.plan = nil // the cluster cannot check the CRL of a CA that does not exist yet
+	r := &reportCase{
+		reportRow:     reportRow{method: method.after(saveParentWithCRL), caller: byAdmin, want: uncertified},
+		reportCluster: startReportCluster(t, 1),
+		kind:          externalCA,
+	}
+	r.prepare()
+	r.report()
+	r.subject.verify(r, r.observe())
+}
+
 // takesNoCompromise lists the emergency routes that cannot report a compromise, with the reason.
 var takesNoCompromise = map[string]string{
 	"key.suspend":     "it can be undone",

@@ -254,8 +254,12 @@ func (cr *creation) uploadWhenActive(op *wire.Operation) (*wire.Operation, error
 		return op, nil
 	}
 	op, err := cr.awaitActive(op)
+	if err != nil {
+		return op, err
+	}
+	imported, err := uploadCRL(cr.s, cr.c, name, cr.crl)
 	if err == nil {
-		_, err = uploadCRL(cr.s, cr.c, name, cr.crl)
+		cr.warn(imported.Warnings)
 	}
 	return op, err
 }
