@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -106,4 +107,23 @@ func TestSweeperReportsRepeatedFailures(t *testing.T) {
 	if got := sweeper.Trouble(); got != "" {
 		t.Errorf("after a success: Trouble() = %q", got)
 	}
+}
+
+// A CA resumes its CRLs when the format is raised, so they must still list what it had revoked.
+func TestRevokedCodeCertificateStaysOnCRLUntilLastCAExpiry(t *testing.T) {
+	p := pkitest.NewPKIWithFormat(t, command.Format8, 1)
+	p.Revoke(p.IssueForCode(0, "release.test", time.Hour).Serial(), lifecycle.KeyCompromise)
+	p.MoveToShortLivedRoot("short", 3*time.Hour)
+	p.Pass(2 * time.Hour)
+	p.CurrentCRL(p.Corp[0])
+	expectPrunable := func(when string, want int) {
+		t.Helper()
+		if got, err := p.Ledger.View().Prunable(p.Corp[0].KID, 10); err != nil || len(got) != want {
+			t.Errorf("%s, %v may leave the CRL (%v), want %d", when, got, err, want)
+		}
+	}
+	p.Pass(2 * time.Hour)
+	expectPrunable("after the newest CA certificate has expired", 0)
+	p.Pass(21 * time.Hour)
+	expectPrunable("after every CA certificate has expired", 1)
 }

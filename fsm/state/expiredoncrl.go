@@ -20,9 +20,10 @@ func (x *tx) staysOnCRL(c *lifecycle.Certificate) bool {
 	return ca != nil && x.clock <= x.RevocationDataUntil(ca) && lifecycle.SignsForLater(x.coldGet(TableCertDERs, serialKey(c.Serial)))
 }
 
-// staysOnCRL is the same for readers of a View.
+// staysOnCRL is the same for the leader, which proposes what to remove. It uses the rule of format 9 in
+// earlier formats too, because the CA resumes its CRLs once the format is raised.
 func (v *View) staysOnCRL(r Reader, ca *lifecycle.CACert, s lifecycle.Serial) bool {
-	return v.Cluster().Format >= command.Format4 && v.Clock() <= v.RevocationDataUntil(ca) && lifecycle.SignsForLater(r.Get(TableCertDERs, serialKey(s)))
+	return v.Cluster().Format >= command.Format4 && v.Clock() <= v.LastCAExpiry(ca) && lifecycle.SignsForLater(r.Get(TableCertDERs, serialKey(s)))
 }
 
 // mayStayOnCRL reports whether the instance still has to be checked for such certificates.

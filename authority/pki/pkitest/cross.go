@@ -1,6 +1,7 @@
 package pkitest
 
 import (
+	"crypto/x509"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -39,6 +40,30 @@ func (p *PKI) MoveToNewRoot(name lifecycle.KeyID, node int) {
 		p.record(root, name, p.Nodes[node], cert, lifecycle.ProfileCA)
 		p.Ledger.Must(p.t, &command.BindCACert{Issuer: CorpName, Version: 1, Node: p.Nodes[i], DER: cert.Raw, Subject: cert.Subject.CommonName})
 	}
+}
+
+// MoveToShortLivedRoot is MoveToNewRoot for a root on the first node that expires after ttl, as do corp's
+// new certificates. It returns the one of the first node.
+func (p *PKI) MoveToShortLivedRoot(name lifecycle.KeyID, ttl time.Duration) *x509.Certificate {
+	p.t.Helper()
+	p.issuer(name, lifecycle.RootIssuer, "", p.Nodes[:1])
+	root := certified(p.t, nil, string(name), p.key(name, p.Nodes[0]))
+	template := *root.Cert
+	template.NotAfter = p.Ledger.Clock().Now().Add(ttl)
+	root.Cert = create(p.t, &template, &template, root.Key, root.Key)
+	p.Ledger.Must(p.t, &command.BindCACert{Issuer: name, Version: 1, Node: p.Nodes[0], DER: root.Cert.Raw, Subject: string(name)})
+	p.use(name)
+	p.Ledger.Must(p.t, &command.MoveIssuer{Issuer: CorpName, Parent: name})
+	var certs []*x509.Certificate
+	for i, old := range p.Corp {
+		template := *certified(p.t, root, old.Cert.Subject.CommonName, old.Key).Cert
+		template.NotAfter = root.Cert.NotAfter
+		cert := create(p.t, &template, root.Cert, old.Key, root.Key)
+		p.record(root, name, p.Nodes[0], cert, lifecycle.ProfileCA)
+		p.Ledger.Must(p.t, &command.BindCACert{Issuer: CorpName, Version: 1, Node: p.Nodes[i], DER: cert.Raw, Subject: cert.Subject.CommonName})
+		certs = append(certs, cert)
+	}
+	return certs[0]
 }
 
 func (p *PKI) newRoot(name lifecycle.KeyID, node int) *CA {

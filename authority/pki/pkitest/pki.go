@@ -163,6 +163,17 @@ func (p *PKI) IssueClient(node int, host string) *Leaf {
 	return l
 }
 
+// IssueForCode is Issue for a certificate that signs code and expires after ttl.
+func (p *PKI) IssueForCode(node int, host string, ttl time.Duration) *Leaf {
+	p.t.Helper()
+	l := p.Corp[node].Issue(p.t, host, func(c *x509.Certificate) {
+		c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning}
+		c.NotAfter = p.Ledger.Clock().Now().Add(ttl)
+	})
+	p.record(p.Corp[node], CorpName, p.Nodes[node], l.Cert, "client")
+	return l
+}
+
 // CurrentCRL returns the number of a CA's newest CRL. It first allocates another if that lacks a
 // revocation, unless the CA is revoked. Nothing is signed.
 func (p *PKI) CurrentCRL(ca *CA) uint64 {
@@ -245,6 +256,14 @@ func (p *PKI) TimestampKey(alg lifecycle.Algorithm, policy func(*lifecycle.Polic
 	s := p.intentFor(kid(p.t, key), p.Corp[0], CorpName, p.Nodes[0], cert, "timestamp")
 	p.each(p.Ledger.Must(p.t, &command.RecordIssued{Node: p.Nodes[0], Items: []command.IssuedItem{{Serial: s, DER: cert.Raw}}}).Groups)
 	p.Ledger.Must(p.t, &command.ActivateVersion{Key: TSAName, Version: 1})
+}
+
+// Pass advances the node's clock and the state's by d, which is at most a day.
+func (p *PKI) Pass(d time.Duration) {
+	p.t.Helper()
+	clock := p.Ledger.Clock()
+	clock.Advance(d)
+	p.Ledger.Must(p.t, &command.AdvanceClock{Readings: []command.ClockReading{{Node: p.Nodes[0], At: clock.At()}}})
 }
 
 // Revoke puts a certificate on its CRL.
