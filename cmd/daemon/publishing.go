@@ -60,6 +60,7 @@ func (d *Daemon) startPublishing(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	source.Clock = time.Now
 	d.responder = ocsp.NewResponder(ocsp.Config{Source: source})
 	maker := crl.NewMaker(crl.Config{Ledger: d.node, Store: d.crls, Clock: time.Now, Logger: d.log, Fetch: d.fetchCRL,
 		SyncTime: func() time.Duration { return d.node.Disk().Sync() },

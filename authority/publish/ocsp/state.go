@@ -23,6 +23,10 @@ import (
 // State is the Source for a node. It reads certificates and responder certificates from the
 // replicated state.
 type State struct {
+	// Clock decides which CA certificates have expired. If it is nil, the state's clock does, which in an
+	// idle cluster advances only with each CRL. Set it before the first request.
+	Clock func() time.Time
+
 	ledger   ledger.Ledger
 	private  *ecdsa.PrivateKey
 	spkiHash [sha256.Size]byte
@@ -56,7 +60,7 @@ func splitKID(s string) (kid, mark string) {
 type storedDelegate struct {
 	rev       uint64
 	directory *Directory
-	caExpired bool // responses then have an earlier certificate of the CA
+	until     lifecycle.Instant // see nextExpiryAbove
 	*Delegate
 }
 
@@ -150,22 +154,45 @@ func (s *State) Delegate(kid string) *Delegate {
 	if row == nil {
 		return nil
 	}
-	ca := v.CACertByKID(base)
-	caExpired := ca != nil && v.Clock() > ca.NotAfter
+	now := v.Clock()
+	if s.Clock != nil {
+		now = max(now, lifecycle.Instant(s.Clock().UnixMilli()))
+	}
 	if found, ok := s.delegates.Load(kid); ok {
-		if h := found.(*storedDelegate); h.rev == row.Rev && h.directory == directory && h.caExpired == caExpired { //nolint:forcetypeassert // nothing else is stored
+		if h := found.(*storedDelegate); h.rev == row.Rev && h.directory == directory && now <= h.until { //nolint:forcetypeassert // nothing else is stored
 			return h.Delegate
 		}
 	}
-	h := &storedDelegate{rev: row.Rev, directory: directory, caExpired: caExpired}
+	h := &storedDelegate{rev: row.Rev, directory: directory, until: nextExpiryAbove(v, base, now)}
 	if bytes.Equal(row.SPKIHash, s.spkiHash[:]) { // otherwise it is for a former key of this node
 		var err error
-		if h.Delegate, err = NewDelegate(s.private, row.DER, above(v, base, current.former[kid])...); err != nil {
+		if h.Delegate, err = NewDelegate(s.private, row.DER, above(v, base, current.former[kid], now)...); err != nil {
 			s.log.Error("read a responder certificate", "kid", kid, "serial", row.Serial, "err", err)
 		}
 	}
 	s.delegates.Store(kid, h)
 	return h.Delegate
+}
+
+// nextExpiryAbove returns when the next certificate expires in any chain of a CA key, because responses
+// may then need another chain. The result is at most a day ahead, and a minute after a read error.
+func nextExpiryAbove(v *state.View, kid string, now lifecycle.Instant) lifecycle.Instant {
+	next := now.Add(lifecycle.Day)
+	allLinks := func(ca *lifecycle.CACert) []state.CALink {
+		links, err := v.CALinks(ca)
+		if err != nil {
+			next = min(next, now.Add(lifecycle.Minute))
+		}
+		return links
+	}
+	for _, link := range state.LinksAbove(v.CACertByKID(kid), allLinks) {
+		for _, cert := range link.Certs {
+			if cert.NotAfter >= now {
+				next = min(next, cert.NotAfter)
+			}
+		}
+	}
+	return next
 }
 
 // maxAboveBytes is the limit for CA certificates in an answer, because some clients read no
@@ -174,12 +201,12 @@ const maxAboveBytes = 12 << 10
 
 // above returns the CA certificates from that of the instance up to the root, without the
 // root. former replaces its own one, unless it is nil.
-func above(v *state.View, kid string, former []byte) (list [][]byte) {
+func above(v *state.View, kid string, former []byte, now lifecycle.Instant) (list [][]byte) {
 	ca := v.CACertByKID(kid)
 	if ca == nil {
 		return nil
 	}
-	between := issuing.ResponderPath(v, ca, v.Clock())
+	between := issuing.ResponderPath(v, ca, now)
 	if former != nil && len(between) > 0 {
 		between = append([][]byte{former}, between[1:]...)
 	}

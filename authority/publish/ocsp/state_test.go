@@ -1,8 +1,10 @@
 package ocsp_test
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/x509"
 	"log/slog"
 	"testing"
 	"time"
@@ -38,6 +40,7 @@ func newStateAnswers(t testing.TB, pki *pkitest.PKI) (*stateAnswers, *ecdsa.Priv
 	if err != nil {
 		t.Fatal(err)
 	}
+	source.Clock = w.Ledger.Clock().Now
 	w.responder = ocsp.NewResponder(ocsp.Config{Source: source, Clock: w.Ledger.Clock().Now})
 	return w, key
 }
@@ -151,6 +154,23 @@ func TestStaleState(t *testing.T) {
 }
 
 // BenchmarkState is a kept answer over the real state.
+func TestResponseDropsEachExpiredCACertificate(t *testing.T) {
+	w := buildState(t)
+	leaf := w.Issue(0, "a.test")
+	second := w.MoveToShortLivedRoot("second", 3*time.Hour)
+	third := w.MoveToShortLivedRoot("third", time.Hour)
+	for _, want := range []*x509.Certificate{third, second, w.Corp[0].Cert} {
+		request, err := xocsp.CreateRequest(leaf.Cert, leaf.Issuer.Cert, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !bytes.Contains(w.responder.Respond(ctx, request).Body, want.Raw) {
+			t.Errorf("the response lacks the CA certificate from %s", want.Issuer)
+		}
+		w.Ledger.Clock().Advance(2 * time.Hour) // an idle cluster has no entry that advances the state's clock
+	}
+}
+
 func BenchmarkState(b *testing.B) {
 	w := buildState(b)
 	l := w.Issue(0, "a.test")
