@@ -104,10 +104,10 @@ func (c *pkiCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// instance exports the metrics of one instance of an issuer. It omits instances whose CA
-// certificate has expired, because a rotated issuer would have more and more of them.
+// instance exports the metrics of one instance of an issuer. It omits instances that no longer
+// sign CRLs, because a rotated issuer would have more and more of them.
 func (c *pkiCollector) instance(out chan<- prometheus.Metric, v *state.View, ca *lifecycle.CACert, now time.Time) {
-	if !time.UnixMilli(int64(ca.NotAfter)).After(now) {
+	if !time.UnixMilli(int64(v.RevocationDataUntil(ca))).After(now) {
 		return
 	}
 	issuer := string(ca.Issuer)
@@ -121,7 +121,7 @@ func (c *pkiCollector) instance(out chan<- prometheus.Metric, v *state.View, ca 
 	show(pkiHeld, prometheus.GaugeValue, float64(t.Held))
 	show(pkiIntents, prometheus.GaugeValue, float64(t.Intents))
 	show(pkiEntries, prometheus.GaugeValue, float64(t.OnCRL))
-	if ca.Revocation == nil {
+	if ca.Revocation == nil && time.UnixMilli(int64(ca.NotAfter)).After(now) {
 		node := ca.Node.Short()
 		if n := v.Node(ca.Node); n != nil {
 			node = n.Name

@@ -62,6 +62,19 @@ func TestCAExpiryMetricCoversTheChain(t *testing.T) {
 	}
 }
 
+func TestCRLMetricsContinueWithEarlierCACertificate(t *testing.T) {
+	p, c := newTestPKICollector(t)
+	p.MoveToShortLivedRoot("short", time.Hour)
+	p.Ledger.Pass(t, 2*time.Hour)
+	got := values(t, c)
+	if _, exported := got["chancery_pki_crl_entries corp"]; !exported {
+		t.Error("corp still signs CRLs, but has no metrics for them")
+	}
+	if left, exported := got["chancery_pki_ca_certificate_expires_seconds corp n1"]; exported {
+		t.Errorf("the expired certificate still has the metric %v", left)
+	}
+}
+
 func TestPKIMetrics(t *testing.T) {
 	p, c := newTestPKICollector(t)
 	for i := range 3 {
