@@ -44,7 +44,7 @@ func (c Cluster) MayHaveLostRecords(key *lifecycle.Key) bool {
 	if key.Purpose == lifecycle.ForSSH { // an SSH CA does not expire
 		return true
 	}
-	unexpired := func(ca *lifecycle.CACert) bool { return c.Now <= ca.NotAfter }
+	unexpired := func(ca *lifecycle.CACert) bool { return c.Now <= c.View.LastCAExpiry(ca) }
 	return slices.ContainsFunc(c.View.CACerts(key.ID), func(ca *lifecycle.CACert) bool {
 		return slices.ContainsFunc(c.View.CAChain(ca), unexpired)
 	})

@@ -93,7 +93,7 @@ func (c *call) nodeTLSSteps(n *lifecycle.Node) ([]wire.ManualStep, error) {
 		var until lifecycle.Instant
 		for _, ca := range v.CACerts(issuer) {
 			if heldCAKey(v, n, ca) {
-				until = max(until, ca.NotAfter)
+				until = max(until, v.LastCAExpiry(ca))
 			}
 		}
 		if until > c.now() {

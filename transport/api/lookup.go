@@ -160,7 +160,7 @@ func (m *matcher) matchIssuers(hashes map[string]bool) {
 		}
 		for _, hash := range []string{lookupHash(cert.RawSubject), lookupHash(cert.SubjectKeyId)} {
 			if hashes[hash] {
-				m.matches = append(m.matches, wire.Match{Query: hash, Type: wire.MatchIssuer, Status: m.statusOf(m.issuerRevoked(ca.KID), ca.NotAfter),
+				m.matches = append(m.matches, wire.Match{Query: hash, Type: wire.MatchIssuer, Status: m.statusOf(m.issuerRevoked(ca.KID), m.snap.LastCAExpiry(ca)),
 					Name: string(ca.Issuer), ID: ca.KID, PublicKey: cert.RawSubjectPublicKeyInfo})
 			}
 		}
