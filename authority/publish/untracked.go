@@ -136,7 +136,7 @@ func importedStatus(view *state.View, ca *lifecycle.CACert, serial lifecycle.Raw
 	}
 	if c == nil {
 		out, err := untrackedStatus(view, ca.Issuer, ca.KID, serial, fresh)
-		unstored := &lifecycle.Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, IssuedAt: now, NotAfter: ca.NotAfter}
+		unstored := &lifecycle.Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, IssuedAt: now, NotAfter: view.LastCAExpiry(ca)}
 		if own, ok := lifecycle.SerialOf(serial.Bytes()); ok {
 			unstored.IssuedAt = own.At()
 		}
