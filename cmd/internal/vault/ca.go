@@ -26,13 +26,13 @@ func errNoCA(issuer string) error {
 	return wire.Errorf(wire.NotFound, "issuer %s has no valid CA certificate", issuer)
 }
 
-// importedCA returns the mount's imported CA certificate, or nil if it has none or that has expired.
+// importedCA returns the mount's imported CA certificate, or nil if it has none or that signs no more CRLs.
 // Certificates that Vault issued link to the routes ca and crl, so those serve the imported CA even
 // after its rotation or revocation.
 func (c *call) importedCA() *lifecycle.CACert {
 	issuer := lifecycle.KeyID(c.target)
 	for _, ca := range c.view.CACerts(issuer) {
-		if c.view.Issuer(issuer).IsImported(ca.Version) && c.now() <= ca.NotAfter {
+		if c.view.Issuer(issuer).IsImported(ca.Version) && c.now() <= c.view.RevocationDataUntil(ca) {
 			return ca
 		}
 	}
