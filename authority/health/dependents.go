@@ -36,6 +36,17 @@ const (
 	outsideLimits
 )
 
+// inUse reports whether the search considers a certificate. Any certificate on hold needs its CA's CRL,
+// but a failed chain matters only to one that its holder would have to renew after a release.
+func (id searchID) inUse(cert *lifecycle.Certificate) bool {
+	if cert.State != lifecycle.CertHeld {
+		return cert.ToRenew()
+	}
+	released := *cert
+	released.State = lifecycle.CertIssued
+	return id.filter == anyChain || released.ToRenew()
+}
+
 func (id searchID) matches(v *Validity, cert *lifecycle.Certificate) bool {
 	switch id.filter {
 	case originalChainFails:
@@ -124,8 +135,7 @@ func (d *Dependents) findUnrenewed(v *Validity, id searchID, inputs string, limi
 		return nil, false
 	}
 	for _, cert := range page.Certificates {
-		inUse := cert.State == lifecycle.CertHeld || cert.ToRenew()
-		if !inUse || !id.matches(v, cert) {
+		if !id.inUse(cert) || !id.matches(v, cert) {
 			continue
 		}
 		if reissued, err := v.Reissued(cert); err != nil || !reissued {

@@ -117,6 +117,7 @@ func TestRareHistories(t *testing.T) {
 		"node whose chain permits none of the orders":    {seed: 7057, varied: true},
 		"purposes that replace those before a move":      {seed: 7065, varied: true},
 		"failed chain beside one that will fail":         {seed: 7604, varied: true},
+		"CA on hold below a revoked current certificate": {seed: 9396, varied: true},
 		"root that expires after its last CRL":           {seed: 3646, varied: true},
 		"active CA below a destroyed one":                {seed: 3480, varied: true},
 		"re-signing of a root's earlier version":         {seed: 2628, varied: true},
