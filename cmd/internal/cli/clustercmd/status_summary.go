@@ -192,10 +192,24 @@ func problemMessage(group []wire.Problem) output.Message {
 	if more := len(subjects) - maxSubjects; more > 0 {
 		subjects = append(subjects[:maxSubjects], fmt.Sprintf("%d more", more))
 	}
-	if len(subjects) > 0 {
+	otherHint := func(p wire.Problem) bool { return genericHint(p) != genericHint(first) }
+	switch {
+	case len(subjects) == 0:
+	case slices.ContainsFunc(group, otherHint):
+		m.Details = append(m.Details, "Also affects "+output.List(subjects)+", but the next steps differ: chancery status -o wide")
+	default:
 		m.Details = append(m.Details, "Similar for "+output.List(subjects)+": chancery status -o wide")
 	}
 	return m
+}
+
+// genericHint returns a problem's hint without the name of its subject.
+func genericHint(p wire.Problem) string {
+	if p.Subject == "" {
+		return p.Hint
+	}
+	words := strings.Fields(p.Hint)
+	return strings.Join(slices.DeleteFunc(words, func(word string) bool { return strings.TrimRight(word, ",:;") == p.Subject }), " ")
 }
 
 // nodeTable has the optional columns only if they have something to show.

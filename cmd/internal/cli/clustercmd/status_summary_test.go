@@ -71,3 +71,16 @@ func TestRoleAndSigningCells(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupedProblemsSayWhenHintsDiffer(t *testing.T) {
+	compromised := wire.Problem{Subject: "web", Hint: "chancery key replace web --emergency"}
+	for hint, want := range map[string]string{
+		"chancery key replace db --emergency":       "Similar for db: chancery status -o wide",
+		"chancery issuer move db --parent NEW_ROOT": "Also affects db, but the next steps differ: chancery status -o wide",
+	} {
+		got := problemMessage([]wire.Problem{compromised, {Subject: "db", Hint: hint}}).Details
+		if !slices.Contains(got, want) {
+			t.Errorf("with the hint %q, the details are %q, want %q", hint, got, want)
+		}
+	}
+}
