@@ -194,7 +194,8 @@ func responderTasks(v *state.View, self lifecycle.NodeID, now lifecycle.Instant)
 					mark, by, until = state.NameMark(cert.Subject), under, min(until, cert.NotAfter)
 				}
 				have := v.ResponderUnder(ca.KID, n.ID, mark)
-				if have == nil || now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 && have.NotAfter < until || !sameKey(have, n) || len(former) > 0 && !issuedUnder(have.DER, by) {
+				due := have == nil || (now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 && have.NotAfter < until)
+				if due || !sameKey(have, n) || (len(former) > 0 && !issuedUnder(have.DER, by)) {
 					tasks = append(tasks, Task{Kind: lifecycle.ProfileOCSP, Issuer: is, Node: n, Parent: ca, Former: under, Rank: rank})
 				}
 			}

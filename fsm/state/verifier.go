@@ -266,7 +266,8 @@ func (r rows) caUnusable(kid string, now lifecycle.Instant) bool {
 		return false
 	}
 	ca, tally := r.caCertByKID(kid), get[lifecycle.CertTally](r.hot, TableTallies, kid)
-	return ca == nil || now > r.RevocationDataUntil(ca) && (tally == nil || !tally.Lasting)
+	lasting := tally != nil && tally.Lasting
+	return ca == nil || (now > r.RevocationDataUntil(ca) && !lasting)
 }
 
 func (t *trustCheck) describe(kid string) verifier.Revocation {
