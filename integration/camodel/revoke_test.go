@@ -62,7 +62,7 @@ func (w *world) revoke(c *certificate, reason lifecycle.Reason) bool {
 }
 
 // checkKeyRevoked requires that the compromise of a CA's own certificate has revoked its key pair, and
-// no other.
+// no other. A destroyed key pair stays destroyed, and checkEndedKeys covers its certificates too.
 func (w *world) checkKeyRevoked(c *certificate, reason lifecycle.Reason) {
 	k := c.key
 	if k.ended || c.lost() {
@@ -75,7 +75,7 @@ func (w *world) checkKeyRevoked(c *certificate, reason lifecycle.Reason) {
 	for _, i := range shown.Instances {
 		wasRevoked := slices.ContainsFunc(k.issuer.Instances, func(old wire.IssuerInstance) bool { return old.KID == i.KID && isRevoked(old) })
 		switch {
-		case i.KID == k.kid && !isRevoked(i):
+		case i.KID == k.kid && !isRevoked(i) && i.State != lifecycle.Destroyed.String():
 			broken("key-unrevoked", "%s is compromised, but its key pair is %s and %s", c, i.State, i.Condition)
 		case i.KID != k.kid && isRevoked(i) && !wasRevoked:
 			broken("key-bystander", "%s is compromised, but %s was revoked too", c, w.keyByKID(i.KID))
