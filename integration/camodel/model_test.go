@@ -118,6 +118,8 @@ func TestRareHistories(t *testing.T) {
 		"purposes that replace those before a move":      {seed: 7065, varied: true},
 		"failed chain beside one that will fail":         {seed: 7604, varied: true},
 		"CA on hold below a revoked current certificate": {seed: 9396, varied: true},
+		"compromise of a destroyed key":                  {seed: 4255, varied: true},
+		"responders below a CA with a lower path length": {seed: 4427, varied: true},
 		"root that expires after its last CRL":           {seed: 3646, varied: true},
 		"active CA below a destroyed one":                {seed: 3480, varied: true},
 		"re-signing of a root's earlier version":         {seed: 2628, varied: true},
