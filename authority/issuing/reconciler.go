@@ -70,7 +70,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 						}
 					}
 				} else if parent, rank := certifier(v, is.Parent, i, self, now); parent != nil && canImprove(v, have, parent) {
-					if !isDue && parent.KID != have.ParentKID {
+					if !isDue && !isParentOf(v, parent, have) {
 						continue // verifiers may not trust the parent's other key yet
 					}
 					tasks = append(tasks, Task{Kind: lifecycle.ProfileCA, Issuer: is, Instance: i, Parent: parent, Rank: rank})
@@ -98,6 +98,12 @@ func chainExpired(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bo
 	return slices.ContainsFunc(v.CAChain(ca), func(ca *lifecycle.CACert) bool {
 		return slices.ContainsFunc(v.CurrentLink(ca).Certs, expired)
 	})
+}
+
+// isParentOf reports whether parent has signed the current certificate of ca.
+func isParentOf(v *state.View, parent, ca *lifecycle.CACert) bool {
+	signer := v.CurrentLink(ca).Parent()
+	return signer != nil && signer.KID == parent.KID
 }
 
 // due reports whether an instance needs a CA certificate. It needs a newer one when half

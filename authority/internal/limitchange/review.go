@@ -96,7 +96,8 @@ func gainsOfSettings(is *lifecycle.Issuer, terms *lifecycle.IssuerTerms) []pki.W
 // replacesRetainedPurposes reports whether terms give a moved issuer its first purposes. Those replace
 // the ones that it has retained from its external certificate, and so may widen it.
 func replacesRetainedPurposes(is *lifecycle.Issuer, terms *lifecycle.IssuerTerms) bool {
-	return len(is.ExternalCerts) > 0 && len(is.ExtendedUsage) == 0 && len(terms.ExtendedUsage) > 0
+	wasMoved := is.CertificateBeforeMove("") != nil
+	return wasMoved && len(is.ExtendedUsage) == 0 && len(terms.ExtendedUsage) > 0
 }
 
 // Move reviews a move that CheckMove has accepted.
