@@ -238,9 +238,9 @@ func TestRevokedCANeedsNoCopies(t *testing.T) {
 	c.wantDue("", "")
 	status := c.ask("admin", "GET", wire.PathStatus, nil)
 	problems := fmt.Sprint(get[wire.Status](t, status).Problems)
-	if !strings.Contains(problems, "its CA certificate is revoked") || !strings.Contains(problems, "chancery key rotate tls") ||
+	if !strings.Contains(problems, "its CA certificate is revoked") || !strings.Contains(problems, "chancery key replace tls --emergency") ||
 		strings.Contains(problems, "ceremony request") || strings.Contains(problems, "key share") {
-		t.Errorf("want the revocation and a rotation, but no copies: %s", problems)
+		t.Errorf("want the revocation and a replacement, but no copies: %s", problems)
 	}
 }
 
