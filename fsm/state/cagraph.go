@@ -63,6 +63,24 @@ func (r rows) ChainChangedAt(kid string) (at lifecycle.Instant) {
 	return at
 }
 
+// newestPathAt is ChainChangedAt without the certificates that only renew another one. After a read
+// error, it counts those too.
+func (v *View) newestPathAt(kid string) (at lifecycle.Instant) {
+	for _, ca := range v.CAChain(v.caCertByKID(kid)) {
+		links, err := v.CALinks(ca)
+		if err != nil {
+			return v.ChainChangedAt(kid)
+		}
+		for _, link := range links {
+			ownRoot := ca.IsRoot() && (link.Signer == nil || link.Signer.KID == ca.KID)
+			if !ownRoot && !slices.ContainsFunc(links, link.renews) {
+				at = max(at, link.Binding.At)
+			}
+		}
+	}
+	return at
+}
+
 // ChainCertificates returns the certificates of a CAChain in DER, with those of the outside CAs
 // between and above its rows. The last one is the root, if that is known.
 func ChainCertificates(chain []*lifecycle.CACert) (ders [][]byte) {

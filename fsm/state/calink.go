@@ -88,6 +88,11 @@ func (l CALink) HasParentOf(other CALink) bool {
 	return bytes.Equal(l.Own().DER, other.Own().DER)
 }
 
+// renews reports whether the link replaced an earlier one from the same parent that was still valid.
+func (l CALink) renews(earlier CALink) bool {
+	return earlier.Kind != LinkUnused && earlier.Binding.At < l.Binding.At && earlier.Valid(l.Binding.At) && earlier.HasParentOf(l)
+}
+
 // Revocation returns the earliest revocation or hold of the link's certificates, or nil.
 func (l CALink) Revocation() (first *lifecycle.CertRevocation) {
 	for _, cert := range l.Certs {

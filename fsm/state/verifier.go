@@ -203,6 +203,11 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 		}
 		return t
 	}
+	for n, k := range t.kids {
+		if k.CertifiedAt > max(k.At, k.RemovedAt) {
+			t.kids[n].NewPathAt = v.newestPathAt(k.KID)
+		}
+	}
 	counted := Revoked{Key: revoked.Key}
 	for _, k := range t.kids {
 		// An upgrade must not reopen an incident that was closed without the siblings.

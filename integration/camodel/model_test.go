@@ -120,6 +120,7 @@ func TestRareHistories(t *testing.T) {
 		"CA on hold below a revoked current certificate": {seed: 9396, varied: true},
 		"compromise of a destroyed key":                  {seed: 4255, varied: true},
 		"responders below a CA with a lower path length": {seed: 4427, varied: true},
+		"cross-certificate after a key's revocation":     {seed: 4775, varied: true},
 		"root that expires after its last CRL":           {seed: 3646, varied: true},
 		"active CA below a destroyed one":                {seed: 3480, varied: true},
 		"re-signing of a root's earlier version":         {seed: 2628, varied: true},

@@ -27,6 +27,7 @@ type Revocation struct {
 	ListedIndex uint64            // a KRL or CRL with this entry rejects what is revoked; 0 = none does
 	RemovedAt   lifecycle.Instant // when the key pair was revoked, or left the trust set if that was earlier; 0 = neither
 	CertifiedAt lifecycle.Instant // when a CA in its chain last got a certificate
+	NewPathAt   lifecycle.Instant // when one last got a parent or cross-signer, if that was after the revocation
 	Untestable  string            // why no probe can show a rejection; "" if one can
 
 	// Stands reports whether the revocation for which a sample was rejected is still in force.
@@ -157,7 +158,8 @@ func (r *Revocation) lacksChain(row *lifecycle.Confirmation, now lifecycle.Insta
 	// A root that was absent may have been added since, so an expired report must postdate the revocation.
 	recent := row.Standing(now) || row.At >= r.RemovedAt
 	// So must one from before the CA got another chain, which may lead to one of the machine's roots.
-	sawChain := row.At >= min(r.CertifiedAt, max(r.At, r.RemovedAt))
+	// A mere renewal after the revocation of the key does not reopen the incident.
+	sawChain := row.At >= max(r.NewPathAt, min(r.CertifiedAt, max(r.At, r.RemovedAt)))
 	if r.CertIndex != 0 { // the CA is still in use, so a later chain is as good as the first
 		sawChain = row.At >= r.CertifiedAt
 	}

@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"math"
 	"strings"
 	"testing"
 
@@ -66,6 +67,10 @@ func TestStateOf(t *testing.T) {
 	published.RemovedAt = 0
 	crossSigned := cert
 	crossSigned.CertifiedAt = revokedAt + 1
+	renewed := ca
+	renewed.CertifiedAt = math.MaxInt64
+	moved := renewed
+	moved.NewPathAt = renewed.CertifiedAt
 	current := list("k", 10)
 	for name, c := range map[string]struct {
 		revoked Revocation
@@ -90,6 +95,8 @@ func TestStateOf(t *testing.T) {
 		"no chain, then silent":   {ca, machine(crls, withoutChain, expired), "loaded"},
 		"no chain long ago":       {ca, machine(crls, withoutChain, early, expired), "trusts"},
 		"before a later chain":    {crossSigned, machine(crls, withoutChain), "trusts"},
+		"before a mere renewal":   {renewed, machine(crls, withoutChain), "loaded"},
+		"before a later parent":   {moved, machine(crls, withoutChain), "trusts"},
 		"before the CA's new one": {recertified, machine(crls, withoutChain, early), "trusts"},
 
 		"no KRL":          {sshCert, machine(keys, withKey), "silent: it reports no KRL"},
