@@ -105,7 +105,10 @@ func predatesRevocation(v *state.View, old *lifecycle.Confirmation) bool {
 			return true
 		}
 	}
-	if slices.ContainsFunc(old.Reported().RejectedCAs, func(kid string) bool { return old.At < v.ChainChangedAt(kid) }) {
+	hasLaterChain := func(kid string) bool {
+		return old.At < v.ChainChangedAt(kid) || old.At < v.NewestPathAt(kid, v.Clock())
+	}
+	if slices.ContainsFunc(old.Reported().RejectedCAs, hasLaterChain) {
 		return true
 	}
 	return slices.ContainsFunc(v.KeyRevocations(old.Key), func(r state.KeyRevocation) bool { return old.At < r.At })

@@ -63,21 +63,25 @@ func (r rows) ChainChangedAt(kid string) (at lifecycle.Instant) {
 	return at
 }
 
-// newestPathAt is ChainChangedAt without the certificates that only renew another one. After a read
-// error, it counts those too.
-func (v *View) newestPathAt(kid string) (at lifecycle.Instant) {
-	for _, ca := range v.CAChain(v.caCertByKID(kid)) {
+// NewestPathAt returns when a CA key, or a CA in any of its unexpired chains, last got a certificate that
+// does not merely renew another one. After a read error, it also counts the renewals in the current chain.
+func (v *View) NewestPathAt(kid string, now lifecycle.Instant) (at lifecycle.Instant) {
+	LinksAbove(v.caCertByKID(kid), func(ca *lifecycle.CACert) (onward []CALink) {
 		links, err := v.CALinks(ca)
 		if err != nil {
-			return v.ChainChangedAt(kid)
+			at = max(at, v.ChainChangedAt(kid), v.ChainChangedAt(ca.KID))
 		}
 		for _, link := range links {
 			ownRoot := ca.IsRoot() && (link.Signer == nil || link.Signer.KID == ca.KID)
 			if !ownRoot && !slices.ContainsFunc(links, link.renews) {
 				at = max(at, link.Binding.At)
 			}
+			if link.Kind == LinkCurrent || now <= link.Own().NotAfter {
+				onward = append(onward, link)
+			}
 		}
-	}
+		return onward
+	})
 	return at
 }
 

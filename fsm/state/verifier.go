@@ -204,8 +204,8 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 		return t
 	}
 	for n, k := range t.kids {
-		if k.CertifiedAt > max(k.At, k.RemovedAt) {
-			t.kids[n].NewPathAt = v.newestPathAt(k.KID)
+		if k.CertifiedAt != 0 { // a CA key, from format 8 on
+			t.kids[n].NewPathAt = v.NewestPathAt(k.KID, now)
 		}
 	}
 	counted := Revoked{Key: revoked.Key}

@@ -27,7 +27,7 @@ type Revocation struct {
 	ListedIndex uint64            // a KRL or CRL with this entry rejects what is revoked; 0 = none does
 	RemovedAt   lifecycle.Instant // when the key pair was revoked, or left the trust set if that was earlier; 0 = neither
 	CertifiedAt lifecycle.Instant // when a CA in its chain last got a certificate
-	NewPathAt   lifecycle.Instant // when one last got a parent or cross-signer, if that was after the revocation
+	NewPathAt   lifecycle.Instant // when a CA in any of its chains last got another parent or cross-signer
 	Untestable  string            // why no probe can show a rejection; "" if one can
 
 	// Stands reports whether the revocation for which a sample was rejected is still in force.
