@@ -88,9 +88,12 @@ func (l CALink) HasParentOf(other CALink) bool {
 	return bytes.Equal(l.Own().DER, other.Own().DER)
 }
 
-// renews reports whether the link replaced an earlier one from the same parent that was still valid.
+// renews reports whether the link replaced an earlier one that was still valid, and has the same parent
+// and the same outside CAs above it.
 func (l CALink) renews(earlier CALink) bool {
-	return earlier.Kind != LinkUnused && earlier.Binding.At < l.Binding.At && earlier.Valid(l.Binding.At) && earlier.HasParentOf(l)
+	replaces := earlier.Kind != LinkUnused && earlier.Binding.At < l.Binding.At && earlier.Valid(l.Binding.At)
+	same := func(a, b LinkCert) bool { return bytes.Equal(a.DER, b.DER) }
+	return replaces && earlier.HasParentOf(l) && slices.EqualFunc(earlier.Certs[1:], l.Certs[1:], same)
 }
 
 // Revocation returns the earliest revocation or hold of the link's certificates, or nil.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/internal/verifier"
@@ -194,19 +195,17 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 		return nil
 	}
 	stands := v.cachedRejectionStands()
-	for n := range t.kids {
+	for n, k := range t.kids {
 		t.kids[n].Stands = stands
+		if k.CertifiedAt != 0 { // a CA key, from format 8 on
+			t.kids[n].NewPathAt = sync.OnceValue(func() lifecycle.Instant { return v.NewestPathAt(k.KID, now) })
+		}
 	}
 	if revoked.CertIndex != 0 {
 		if !revoked.IgnoreCAs {
 			t.revokedLinks = v.LinksRevokedBy(revoked.Key, revoked.CertIndex)
 		}
 		return t
-	}
-	for n, k := range t.kids {
-		if k.CertifiedAt != 0 { // a CA key, from format 8 on
-			t.kids[n].NewPathAt = v.NewestPathAt(k.KID, now)
-		}
 	}
 	counted := Revoked{Key: revoked.Key}
 	for _, k := range t.kids {

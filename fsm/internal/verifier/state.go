@@ -27,8 +27,11 @@ type Revocation struct {
 	ListedIndex uint64            // a KRL or CRL with this entry rejects what is revoked; 0 = none does
 	RemovedAt   lifecycle.Instant // when the key pair was revoked, or left the trust set if that was earlier; 0 = neither
 	CertifiedAt lifecycle.Instant // when a CA in its chain last got a certificate
-	NewPathAt   lifecycle.Instant // when a CA in any of its chains last got another parent or cross-signer
 	Untestable  string            // why no probe can show a rejection; "" if one can
+
+	// NewPathAt returns when a CA in any of the key's chains last got another parent or cross-signer. It
+	// may be nil, and is called only for a machine that has rejected the CA, because it reads cold rows.
+	NewPathAt func() lifecycle.Instant
 
 	// Stands reports whether the revocation for which a sample was rejected is still in force.
 	Stands func(lifecycle.ProbedSample) bool
@@ -159,11 +162,14 @@ func (r *Revocation) lacksChain(row *lifecycle.Confirmation, now lifecycle.Insta
 	recent := row.Standing(now) || row.At >= r.RemovedAt
 	// So must one from before the CA got another chain, which may lead to one of the machine's roots.
 	// A mere renewal after the revocation of the key does not reopen the incident.
-	sawChain := row.At >= max(r.NewPathAt, min(r.CertifiedAt, max(r.At, r.RemovedAt)))
+	sawChain := row.At >= min(r.CertifiedAt, max(r.At, r.RemovedAt))
 	if r.CertIndex != 0 { // the CA is still in use, so a later chain is as good as the first
 		sawChain = row.At >= r.CertifiedAt
 	}
-	return recent && sawChain && slices.Contains(row.Reported().RejectedCAs, r.KID)
+	if !recent || !sawChain || !slices.Contains(row.Reported().RejectedCAs, r.KID) {
+		return false
+	}
+	return r.NewPathAt == nil || row.At >= r.NewPathAt()
 }
 
 // mayHaveLoadedSince reports whether a machine that reported without the key can have it by now.

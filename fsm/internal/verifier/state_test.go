@@ -70,7 +70,9 @@ func TestStateOf(t *testing.T) {
 	renewed := ca
 	renewed.CertifiedAt = math.MaxInt64
 	moved := renewed
-	moved.NewPathAt = renewed.CertifiedAt
+	moved.NewPathAt = func() lifecycle.Instant { return math.MaxInt64 }
+	belowMoved := cert
+	belowMoved.NewPathAt = moved.NewPathAt
 	current := list("k", 10)
 	for name, c := range map[string]struct {
 		revoked Revocation
@@ -97,6 +99,7 @@ func TestStateOf(t *testing.T) {
 		"before a later chain":    {crossSigned, machine(crls, withoutChain), "trusts"},
 		"before a mere renewal":   {renewed, machine(crls, withoutChain), "loaded"},
 		"before a later parent":   {moved, machine(crls, withoutChain), "trusts"},
+		"before a path above it":  {belowMoved, machine(crls, withoutChain), "trusts"},
 		"before the CA's new one": {recertified, machine(crls, withoutChain, early), "trusts"},
 
 		"no KRL":          {sshCert, machine(keys, withKey), "silent: it reports no KRL"},
