@@ -40,7 +40,7 @@ func (c *call) importedCA() *lifecycle.CACert {
 }
 
 func (c *call) caDER() error {
-	if ca := c.importedCA(); ca != nil {
+	if ca := c.importedCA(); ca != nil && c.now() <= ca.NotAfter {
 		return c.servePublic("/issuers/" + c.target + "/" + ca.KID + ".crt")
 	}
 	return c.issuerDER()
