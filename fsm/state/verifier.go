@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/internal/verifier"
@@ -198,7 +197,7 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 	for n, k := range t.kids {
 		t.kids[n].Stands = stands
 		if k.CertifiedAt != 0 { // a CA key, from format 8 on
-			t.kids[n].NewPathAt = sync.OnceValue(func() lifecycle.Instant { return v.NewestPathAt(k.KID, now) })
+			t.kids[n].NewPathAt = v.cachedNewestPathAt(k.KID, now)
 		}
 	}
 	if revoked.CertIndex != 0 {
@@ -224,6 +223,17 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 		t.crossSigned = v.issuersCrossSignedBy(revoked.Key, now)
 	}
 	return t
+}
+
+// cachedNewestPathAt searches on first use, and then returns the same result for every machine.
+func (v *View) cachedNewestPathAt(kid string, now lifecycle.Instant) func() lifecycle.Instant {
+	var at *lifecycle.Instant
+	return func() lifecycle.Instant {
+		if at == nil {
+			at = new(v.NewestPathAt(kid, now))
+		}
+		return *at
+	}
 }
 
 // cachedRejectionStands reads each certificate once, because all machines get the same samples.
