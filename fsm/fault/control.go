@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"sync"
 )
 
 // obey takes commands as JSON lines, from any number of connections.
@@ -30,18 +31,25 @@ func obey(path string) {
 	}
 }
 
+// replying is held from a command's effect until its reply is sent. A point takes it before it stops
+// or kills the process, because the sender of that order would otherwise wait for the reply forever.
+var replying sync.Mutex
+
 func attend(conn net.Conn) {
 	defer conn.Close()
 	lines, out := bufio.NewScanner(conn), json.NewEncoder(conn)
 	for lines.Scan() {
 		var c Command
 		var r Reply
+		replying.Lock()
 		if err := json.Unmarshal(lines.Bytes(), &c); err != nil {
 			r.Error = err.Error()
 		} else {
 			r = c.carryOut()
 		}
-		if err := out.Encode(r); err != nil {
+		err := out.Encode(r)
+		replying.Unlock()
+		if err != nil {
 			return // whoever asked has gone
 		}
 	}

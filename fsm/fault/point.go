@@ -88,10 +88,13 @@ func (o Order) carryOut() {
 	case Stop:
 		// To this thread and no other: it then runs not one instruction further, as one
 		// of its siblings might when the kernel chooses who takes the signal.
+		replying.Lock()
+		defer replying.Unlock()
 		runtime.LockOSThread()
 		_ = unix.Tgkill(os.Getpid(), unix.Gettid(), unix.SIGSTOP) // cannot fail for oneself
 		runtime.UnlockOSThread()
 	case Kill:
+		replying.Lock()
 		_ = unix.Kill(os.Getpid(), unix.SIGKILL) // cannot fail for oneself
 		select {}
 	}
