@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -139,18 +140,32 @@ func TestSlowLogIsBounded(t *testing.T) {
 			wg.Wait()
 			return out.String()
 		}
+		logged := map[bool]string{}
 		for _, authenticated := range []bool{false, true} {
-			if got := strings.Count(send(100, authenticated), "\n"); got != slowLogBurst {
+			logged[authenticated] = send(100, authenticated)
+			if got := strings.Count(logged[authenticated], "\n"); got != slowLogBurst {
 				t.Errorf("authenticated=%t: got %d lines, want %d", authenticated, got, slowLogBurst)
 			}
 		}
 		time.Sleep(time.Minute)
 		for _, authenticated := range []bool{false, true} {
-			if got := send(2, authenticated); strings.Count(got, "suppressed=") != 1 || !strings.Contains(got, "suppressed=90") {
-				t.Errorf("authenticated=%t: logged %q, want one count of 90", authenticated, got)
+			// A line of the burst may already have counted the requests that ended beside it.
+			all := logged[authenticated] + send(2, authenticated)
+			if got := sumOfSuppressed(all); got != 90 {
+				t.Errorf("authenticated=%t: the lines count %d suppressed requests, want 90: %q", authenticated, got, all)
 			}
 		}
 	})
+}
+
+func sumOfSuppressed(log string) (sum int) {
+	for field := range strings.FieldsSeq(log) {
+		if value, found := strings.CutPrefix(field, "suppressed="); found {
+			n, _ := strconv.Atoi(value) // 0 makes the sum wrong
+			sum += n
+		}
+	}
+	return sum
 }
 
 func TestRelayedRequestKeepsItsID(t *testing.T) {
