@@ -22,6 +22,10 @@ type HandshakeProof struct {
 	// renew it for its users' keys. The proof therefore counts only for this issuer and profile.
 	Issuer  lifecycle.KeyID
 	Profile string
+
+	// Implicit is set if the caller asked to enroll. It may then want another certificate than a
+	// successor, so a request whose only name is another common name is refused.
+	Implicit bool
 }
 
 func (p *HandshakeProof) verify(stored *x509.Certificate) error {
@@ -40,7 +44,17 @@ func (p *HandshakeProof) checkRequest(row *lifecycle.Certificate, cert *x509.Cer
 	if !csr.Names.Empty() && !repeatsNames(csr.Names, cert) {
 		return authority.Refuse(state.Invalid, "to change them, enroll again", "the request's alternative names differ from those of certificate %s", row.Serial)
 	}
+	if p.Implicit && csr.Names.Empty() && !repeatsCommonName(csr.CommonName, cert) {
+		return authority.Refuse(state.Invalid, "to change it, enroll again", "the request's common name %.80q is not a name of certificate %s", csr.CommonName, row.Serial)
+	}
 	return nil
+}
+
+// repeatsCommonName reports whether requested is empty, or any spelling of a name of cert.
+func repeatsCommonName(requested string, cert *x509.Certificate) bool {
+	n := pki.CertificateNames(cert)
+	issued := slices.Concat([]string{"", cert.Subject.CommonName}, n.DNS, n.IPs, n.URIs, n.Emails, n.UPNs)
+	return slices.ContainsFunc(append(pki.NormalForms(requested), requested), func(name string) bool { return slices.Contains(issued, name) })
 }
 
 // repeatsNames reports whether requested has the names of cert in any order and spelling. It may omit

@@ -169,12 +169,17 @@ func verifyKey(csr *x509.CertificateRequest) (r *Request, err error) {
 	return r, nil
 }
 
-// findCSR reads a request from a file as people save it.
-func findCSR(b []byte) (csrParts, error) {
+// DecodeCSR returns the DER of a request that was sent as people save it, without verifying it. Errors
+// call the input name.
+func DecodeCSR(name string, b []byte) ([]byte, error) {
 	if userinput.HoldsPrivateKey(b) {
-		return csrParts{}, errors.New("a private key came with it: send the request alone, and make a new key, because this one has left its machine")
+		return nil, errors.New("a private key came with it: send the request alone, and make a new key, because this one has left its machine")
 	}
-	der, err := userinput.Request("what was sent", b)
+	return userinput.Request(name, b)
+}
+
+func findCSR(b []byte) (csrParts, error) {
+	der, err := DecodeCSR("what was sent", b)
 	if err != nil {
 		return csrParts{}, err
 	}

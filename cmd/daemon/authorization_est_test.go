@@ -49,6 +49,7 @@ func (f *tenantFixture) estMatrix() matrix {
 		{"GET csrattrs", allTenants, expect{allowed: allTenants}, send("GET csrattrs", f.credential)},
 		{"POST simpleenroll", allUsers, expect{allowed: asOwner | asSigner, unauthenticated: noCredential}, send("POST simpleenroll", f.credential)},
 		{"POST simpleenroll: registered client certificate", allTenants, expect{unauthenticated: allTenants}, send("POST simpleenroll", registered)},
+		{"POST simpleenroll: renewal", allTenants, expect{allowed: asOwner, unauthenticated: allTenants &^ asOwner}, send("POST simpleenroll", leaf)},
 		{"POST simplereenroll", allTenants, expect{allowed: asOwner, unauthenticated: asAnonymous}, send("POST simplereenroll", leaf)},
 		{"POST simplereenroll: registered client certificate", allTenants, expect{denied: allTenants}, send("POST simplereenroll", registered)},
 		{"POST simplereenroll: token without the key", allUsers, expect{unauthenticated: allUsers}, send("POST simplereenroll", f.credential)},

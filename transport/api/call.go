@@ -231,7 +231,7 @@ func (c *call) identify(address string) (err error) {
 		if errors.Is(err, authority.ErrUnauthenticated) {
 			// Only failures are limited, so a caller with a valid credential is served even
 			// if others at the same address fail.
-			if slow := c.failures.Take(address); slow != nil {
+			if slow := c.countFailure(address); slow != nil {
 				return slow
 			}
 		}

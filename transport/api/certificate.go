@@ -98,7 +98,7 @@ func (c *call) identifyRenewer() (authority.Caller, error) {
 // error of the rate limit.
 func (c *call) limitFailedProofs(err error) error {
 	if _, ok := errors.AsType[*authority.Denied](err); ok {
-		if slow := c.failures.Take(transport.AddressOf(c.r.RemoteAddr)); slow != nil {
+		if slow := c.countFailure(transport.AddressOf(c.r.RemoteAddr)); slow != nil {
 			return slow
 		}
 	}

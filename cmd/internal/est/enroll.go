@@ -1,8 +1,8 @@
 package est
 
 import (
-	"bytes"
-	"encoding/base64"
+	"context"
+	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -12,8 +12,10 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/cmd/internal/inproc"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -35,38 +37,84 @@ func tokenOf(r *http.Request) string {
 	return strings.TrimSpace(password)
 }
 
+// clientCertificate returns the certificate of the TLS handshake, or nil.
+func clientCertificate(r *http.Request) *x509.Certificate {
+	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
+		return nil
+	}
+	return r.TLS.PeerCertificates[0]
+}
+
+var errNoToken = wire.Errorf(wire.Unauthenticated, "send an API token as the password")
+
+// enroll issues a certificate to the owner of a token. Without a valid token it renews the client
+// certificate, because some clients never call simplereenroll (RFC 7030, section 3.3.2).
 func (c *call) enroll() error {
+	if clientCertificate(c.r) == nil {
+		return c.enrollWithToken(c.r.Context())
+	}
+	// A device may repeat its expired password in every renewal, which must not count as a failed login.
+	var failure api.DeferredFailure
+	ctx := api.WithDeferredFailure(c.r.Context(), &failure)
+	tokenErr := c.enrollWithToken(ctx)
+	if wire.CodeOf(tokenErr) != wire.Unauthenticated {
+		return tokenErr
+	}
+	renewalErr := c.renew(ctx, true)
+	if renewalErr == nil || !isRefusal(renewalErr) {
+		return renewalErr
+	}
+	if tokenOf(c.r) != "" { // otherwise the device needs the challenge to send its password
+		if err := failure.Count(); err != nil {
+			return err
+		}
+	}
+	return wire.Errorf(wire.Unauthenticated, "%s; the client certificate was not renewed: %s", messageOf(tokenErr), messageOf(renewalErr))
+}
+
+// isRefusal reports whether a retry with the same credential would fail again.
+func isRefusal(err error) bool {
+	status := statusOf(transport.Failure(err))
+	return status < http.StatusInternalServerError && status != http.StatusTooManyRequests
+}
+
+func (c *call) enrollWithToken(ctx context.Context) error {
 	token := tokenOf(c.r)
 	if token == "" {
-		return wire.Errorf(wire.Unauthenticated, "send an API token as the password")
+		return errNoToken
 	}
-	csr, err := c.readCSR()
+	csr, err := c.csr()
 	if err != nil {
 		return err
 	}
 	r := inproc.NewRequest(c.r, http.MethodPost, wire.Path(wire.PathIssueCertificate, string(c.label.issuer)), token)
-	return c.certify(r, wire.IssueCertificate{Profile: c.label.profile, CSR: csr})
+	return c.certify(r.WithContext(ctx), wire.IssueCertificate{Profile: c.label.profile, CSR: csr})
 }
 
 var errNoRecord = wire.Errorf(wire.Denied, "the cluster has no record of this certificate: it is from another CA, from a profile with store = false, or newer than a restored backup")
 
 func (c *call) reenroll() error {
-	if c.r.TLS == nil || len(c.r.TLS.PeerCertificates) == 0 {
+	if clientCertificate(c.r) == nil {
 		return wire.Errorf(wire.Unauthenticated, "present the certificate to renew in the TLS handshake")
 	}
-	csr, err := c.readCSR()
+	c.renewing = true
+	return c.renew(c.r.Context(), false)
+}
+
+// renew issues the successor of the client certificate. implicit is as in issuing.HandshakeProof.
+func (c *call) renew(ctx context.Context, implicit bool) error {
+	csr, err := c.csr()
 	if err != nil {
 		return err
 	}
-	c.renewing = true
-	old := c.r.TLS.PeerCertificates[0]
+	old := clientCertificate(c.r)
 	serial, err := lifecycle.ParseSerial(old.SerialNumber.Text(16))
 	if err != nil {
 		return errNoRecord
 	}
-	proof := &issuing.HandshakeProof{Certificate: old.Raw, Issuer: c.label.issuer, Profile: c.label.profile}
+	proof := &issuing.HandshakeProof{Certificate: old.Raw, Issuer: c.label.issuer, Profile: c.label.profile, Implicit: implicit}
 	r := inproc.NewRequest(c.r, http.MethodPost, wire.Path(wire.PathRenewCertificate, serial.String()), "")
-	err = c.certify(r.WithContext(api.WithHandshakeProof(r.Context(), proof)), wire.RenewCertificate{CSR: csr})
+	err = c.certify(r.WithContext(api.WithHandshakeProof(ctx, proof)), wire.RenewCertificate{CSR: csr})
 	if errors.Is(err, &wire.Error{Code: wire.CertificateNotFound}) {
 		if _, err := c.freshView(); err != nil { // the record may be missing only on this node
 			return err
@@ -76,7 +124,7 @@ func (c *call) reenroll() error {
 	return err
 }
 
-// readCSR converts a body in base64, PEM or DER to PEM. The API rejects an invalid CSR.
+// readCSR converts the body to PEM. It accepts what --csr does, and the API verifies the CSR.
 func (c *call) readCSR() (string, error) {
 	// A browser adds its client certificate or cached password to the requests of any web page.
 	if len(c.r.Header["Origin"]) > 0 {
@@ -92,14 +140,11 @@ func (c *call) readCSR() (string, error) {
 	if len(body) > maxBodyBytes {
 		return "", wire.Errorf(wire.TooLarge, "the body exceeds %d bytes", maxBodyBytes)
 	}
-	if bytes.Contains(body, []byte("-----BEGIN ")) {
-		return string(body), nil
+	der, err := pki.DecodeCSR("the body", body) // RFC 8951, section 3: ignore Content-Transfer-Encoding
+	if err != nil {
+		return "", wire.Errorf(wire.Invalid, "%v: %v", pki.ErrRequest, err)
 	}
-	// RFC 8951, section 3: ignore Content-Transfer-Encoding, and tolerate white space.
-	if der, err := base64.StdEncoding.AppendDecode(nil, bytes.Join(bytes.Fields(body), nil)); err == nil {
-		body = der
-	}
-	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: body})), nil
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})), nil
 }
 
 // certify sends r to the API, and responds with only the new certificate (RFC 7030, section 4.2.3).

@@ -43,7 +43,7 @@ func New(c Config) *Handler { return &Handler{Config: c} }
 type route struct {
 	method     string
 	operation  string
-	needsToken bool
+	takesToken bool
 	handle     func(*call) error
 }
 
@@ -80,10 +80,10 @@ func (h *Handler) findRoute(r *http.Request) (*route, Label) {
 }
 
 // Authenticates implements transport.ServerOptions.Authenticates. Renewals queue as anonymous
-// requests, as they do at the API.
+// requests, as they do at the API. One with an invalid token queues unless it is the connection's first.
 func (h *Handler) Authenticates(r *http.Request) bool {
 	rt, _ := h.findRoute(r)
-	return rt != nil && rt.needsToken && tokenOf(r) != ""
+	return rt != nil && rt.takesToken && tokenOf(r) != ""
 }
 
 // A call is one request. It belongs to one goroutine.
@@ -92,12 +92,14 @@ type call struct {
 	w          http.ResponseWriter
 	r          *http.Request
 	label      Label
+	csr        func() (string, error) // calls readCSR once
 	renewing   bool
 	reachedAPI bool
 }
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{Handler: h, w: w, r: r}
+	c.csr = sync.OnceValues(c.readCSR)
 	if err := c.run(); err != nil {
 		c.fail(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"encoding/pem"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf16"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
@@ -27,6 +29,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -52,10 +55,10 @@ func check(t testing.TB, err error) {
 	}
 }
 
-func newFixture(t testing.TB) *fixture {
+func newFixture(t testing.TB, configure ...func(*api.Config)) *fixture {
 	f := &fixture{PKI: pkitest.NewPKI(t, 2)}
 	logger := slog.New(slog.NewTextHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	inner := inproctest.NewAPI(t, f.PKI, &f.journal, logger)
+	inner := inproctest.NewAPI(t, f.PKI, &f.journal, logger, configure...)
 	labels, err := ParseLabels([]string{"root.devices", "root.unstored", "root.sub", "root.missing", "missing.devices", "corp.devices", "root.server"})
 	check(t, err)
 	f.handler = New(Config{Labels: labels, Ledger: f.Ledger, Clock: f.Ledger.Clock().Now, Logger: logger,
@@ -78,6 +81,10 @@ func newCSR(t testing.TB, names ...string) []byte {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: names}, pkitest.Key(t))
 	check(t, err)
 	return der
+}
+
+func csrPEM(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})
 }
 
 func get(path string) *http.Request { return httptest.NewRequest(http.MethodGet, pathPrefix+path, nil) }
@@ -124,7 +131,8 @@ func (f *fixture) serve(t testing.TB, r *http.Request) *reply {
 	if w.Code >= http.StatusBadRequest && strings.Count(w.Body.String(), "\n") != 1 {
 		t.Errorf("the error is not one line: %q", w.Body)
 	}
-	if challenge := w.Header().Get("WWW-Authenticate"); strings.HasPrefix(challenge, "Basic ") != (w.Code == http.StatusUnauthorized) {
+	// libest finds the challenge only in this spelling, which Header.Get does not look for.
+	if challenge := strings.Join(w.Header()["WWW-Authenticate"], ","); strings.HasPrefix(challenge, "Basic ") != (w.Code == http.StatusUnauthorized) {
 		t.Errorf("status %d has the challenge %q", w.Code, challenge)
 	}
 	for _, token := range []string{routerToken, tenantToken} {
@@ -144,7 +152,17 @@ func (f *fixture) enroll(t testing.TB, label string) *x509.Certificate {
 func TestEncodings(t *testing.T) {
 	f, der := newFixture(t), newCSR(t, "a.corp.test")
 	text := base64.StdEncoding.EncodeToString(der)
-	for _, body := range [][]byte{der, []byte(text), []byte(text[:9] + " \t\r\n" + text[9:]), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})} {
+	bodies := [][]byte{der, []byte(text[:9] + " \t\r\n" + text[9:])}
+	for _, plain := range []string{text, string(csrPEM(der))} {
+		marked := "\ufeff" + strings.ReplaceAll(plain, "\n", "\r\n")
+		bodies = append(bodies, []byte(plain), []byte(marked))
+		for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+			wide, err := binary.Append(nil, order, utf16.Encode([]rune(marked)))
+			check(t, err)
+			bodies = append(bodies, wide)
+		}
+	}
+	for _, body := range bodies {
 		for agent, wantBreaks := range map[string]bool{"": false, "curl": true} {
 			got := f.serve(t, withHeader(post("simpleenroll", routerToken, body), "User-Agent", agent))
 			certs := got.certificates(t)
@@ -205,6 +223,11 @@ func TestNodeWithoutKeyDoesNotRelayRenewal(t *testing.T) {
 			t.Errorf("%s: would relay = %t, got %d %v %s", path, wouldRelay, got.Code, got.Header(), got.Body)
 		}
 	}
+	for _, token := range []string{"", "wrong"} {
+		if got := f.serve(t, post("simpleenroll", token, newCSR(t), old)); got.Code != http.StatusServiceUnavailable || wouldRelay {
+			t.Errorf("simpleenroll with token %q: would relay = %t, got %d %s", token, wouldRelay, got.Code, got.Body)
+		}
+	}
 }
 
 func TestLabelWaitsForSharedVersion(t *testing.T) {
@@ -240,8 +263,13 @@ func TestRefusals(t *testing.T) {
 		{"unknown operation", post("serverkeygen", routerToken, csr), 404, "unknown"},
 		{"unlisted label", post("root.client/simpleenroll", routerToken, csr), 404, "unknown"},
 		{"wrong method", get("simpleenroll"), 405, "POST"},
-		{"certificate instead of a token", post("simpleenroll", "", csr, old), 401, "password"},
-		{"wrong token", post("simpleenroll", "wrong", csr, old), 401, "token"},
+		{"no credential", post("simpleenroll", "", csr), 401, "password"},
+		{"wrong token", post("simpleenroll", "wrong", csr), 401, "token"},
+		{"no role, despite a certificate", post("simpleenroll", tenantToken, csr, old), 403, "tenant"},
+		{"empty body", post("simpleenroll", routerToken, nil), 400, "the body is empty"},
+		{"blank body", post("simplereenroll", "", []byte("\ufeff\r\n"), old), 400, "the body is empty"},
+		{"certificate as the body", post("simpleenroll", routerToken, old.Raw), 400, "but a certificate"},
+		{"private key", post("simpleenroll", routerToken, slices.Concat(csrPEM(csr), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("key")}))), 400, "private key"},
 		{"no role", post("simpleenroll", tenantToken, csr), 403, "tenant"},
 		{"name outside the profile", post("simpleenroll", routerToken, newCSR(t, "a.test")), 403, "a.test"},
 		{"no CSR", post("simpleenroll", routerToken, []byte("hello")), 400, "request"},

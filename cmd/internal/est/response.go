@@ -82,12 +82,13 @@ func (c *call) fail(err error) {
 	status, h := statusOf(e), c.w.Header()
 	switch status {
 	case http.StatusUnauthorized:
-		h.Set("WWW-Authenticate", `Basic realm="chancery"`)
+		// Set would send Www-Authenticate, which Cisco's libest does not recognize.
+		h["WWW-Authenticate"] = []string{`Basic realm="chancery"`}
 	case http.StatusServiceUnavailable:
 		h.Set("Retry-After", cmp.Or(h.Get("Retry-After"), "1"))
 		h.Set("Connection", "close") // a load balancer may send the retry to another node
 	}
-	text := cliAdvice.ReplaceAllString(e.Error(), "")
+	text := messageOf(e)
 	if hint := c.hint(e); hint != "" {
 		text += " (" + hint + ")"
 	}
@@ -98,6 +99,11 @@ func (c *call) fail(err error) {
 // cliAdvice matches a clause of a message that mentions a command or a flag. Some of the API's
 // released messages have their advice there instead of in the hint.
 var cliAdvice = regexp.MustCompile(`: [^:"]*([ (]--|chancery )[a-z][^:"]*`)
+
+// messageOf returns the text of err for an EST client.
+func messageOf(err error) string {
+	return cliAdvice.ReplaceAllString(transport.Failure(err).Error(), "")
+}
 
 // hint returns what the user of an EST client can do about e. It replaces e.Hint, which is for the CLI.
 func (c *call) hint(e *wire.Error) string {

@@ -58,7 +58,7 @@ func (j *Journal) Begin(ctx context.Context, rs ...audit.Record) (func(context.C
 }
 
 // NewAPI returns the API's handler for the first node of p.
-func NewAPI(t testing.TB, p *pkitest.PKI, j *Journal, logger *slog.Logger) http.Handler {
+func NewAPI(t testing.TB, p *pkitest.PKI, j *Journal, logger *slog.Logger, configure ...func(*api.Config)) http.Handler {
 	l := p.Ledger
 	clock, elapsed := l.Clock().Now, func() time.Duration { return 0 }
 	signer := signing.New(signing.Config{Ledger: l, Lease: l, Store: p.Store, Audit: j, Clock: clock, Elapsed: elapsed, MaxAge: time.Minute,
@@ -74,6 +74,9 @@ func NewAPI(t testing.TB, p *pkitest.PKI, j *Journal, logger *slog.Logger) http.
 	config := api.Config{Node: "n1", Service: authority.New(authority.Config{Ledger: l, Audit: j, Clock: clock, Logger: logger}),
 		Signer: signer, Issuing: certificates, Clock: clock, Logger: logger}
 	config.Limits.Failures.PerSecond, config.Limits.Failures.Burst = 1e6, 1e6
+	for _, change := range configure {
+		change(&config)
+	}
 	return api.New(config).Handler()
 }
 
