@@ -147,6 +147,7 @@ func (w *walk) report(l layer, f Find) {
 	if id := f.identity(); !w.seen[id] {
 		w.seen[id] = true
 		f.Place = l.Place
+		f.InArchive = l.archived
 		w.err = w.found(f)
 	}
 }

@@ -59,6 +59,7 @@ type Find struct {
 	Token                *Token // of a JWT
 	TokenHash            []byte // of an APIToken: see wire.Lookup
 	Problem              string // why it is Unreadable or Unopened
+	InArchive            bool   // in any container, including compressed data
 }
 
 func (f *Find) identity() string {

@@ -21,6 +21,8 @@ commit() { git add -A; git commit -q --allow-empty -m change; }
 leak() { seq 900 | cat - ../key >f; commit; seq 1000 >f; commit; }
 xz() { printf '\3757zXZ\0\1\2'; }
 jks() { printf '\376\355\376\355\0\0\0\2\53\6\1\4\1\52\2'; }
+locked() { printf '%s\n' '-----BEGIN EC PRIVATE KEY-----' 'Proc-Type: 4,ENCRYPTED' "DEK-Info: AES-128-CBC,$(printf %032d 0)" '' "$(printf %064d 0)" '-----END EC PRIVATE KEY-----'; }
+jar() { locked >k; commit; mkdir ../jars; git archive --format=zip -o ../jars/app.jar HEAD; }
 picture() { printf '\211PNG\r\n\32\n\0\0\0\rIHDR'; }
 staged() { git add -A; git diff --cached --text | LC_ALL=C sed '/^-/d' >../diff; }
 mkdir repo; cd repo; git init -q -b main; commit
@@ -61,7 +63,10 @@ func TestRepositoriesAndArchives(t *testing.T) {
 		"archive in a diff":   {script: "tar czf k.tgz -C .. key; staged", args: "--leaked diff", code: 5, strict: 5, output: "file k.tgz!key"},
 		"zip":                 {script: "cp ../key .; commit; git archive -o ../k.zip HEAD", args: "--leaked k.zip", code: 5, strict: 5, output: "skipped: 0"},
 		"keystore in a diff":  {script: "jks >k; staged", args: "--leaked diff", code: 1, strict: 1, output: "keytool"},
-		"archived keystore":   {script: "jks | gzip >k.gz", args: "--leaked repo", code: 1, strict: 1, output: "keytool"},
+		"archived keystore":   {script: "jks | gzip >k.gz", args: "--leaked repo", strict: 1, output: "keytool"},
+		"locked key in a jar": {script: "jar", args: "jars", strict: 1, output: "app.jar:1, file k: a private key is locked"},
+		"jar as an argument":  {script: "jar", args: "jars/app.jar", code: 1, strict: 1, output: "is locked"},
+		"locked key":          {script: "locked >k", args: "--leaked repo", code: 1, strict: 1, output: "is locked"},
 		"keystore in history": {script: "jks >k; commit; rm k", args: "--leaked repo", strict: 1, output: "keytool"},
 		"hex":                 {script: "od -An -tx1 ../key >k", args: "--leaked repo", output: "not searched: hex"},
 		"embedded gzip":       {script: "{ picture; seq 900 | cat - ../key | gzip; } >k", args: "--leaked repo -o json", output: "in the middle of a file"},

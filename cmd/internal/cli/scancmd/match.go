@@ -110,7 +110,7 @@ func (m *matcher) add(f find) error {
 	m.count++
 	switch f.Kind {
 	case scan.Unreadable:
-		m.skip(f.at, f.Problem)
+		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: (f.inDirectory && f.InArchive) || f.History})
 		return nil
 	case scan.Unopened:
 		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: f.inDirectory || f.InDiff || f.History})

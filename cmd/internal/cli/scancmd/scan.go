@@ -43,8 +43,9 @@ func NewCmdScan() *cmdutil.Command {
 			larger than 64 MiB, or with --leaked, a secret that you may not identify. Stdin has no
 			size limit.
 
-			In git's objects, only a valid secret gives 5. What is skipped there, and an unreadable
-			archive within a directory or diff, give 1 only with --strict.`,
+			In git's objects, only a valid secret gives 5. These give 1 only with --strict: what
+			is skipped in git's history, an unreadable archive within a directory or diff, and a
+			locked key in an archive within a directory.`,
 		Examples: []string{
 			"chancery scan --leaked --strict . backup.tgz",
 			"chancery scan /etc /opt/app tls://web.example.com:443",
