@@ -29,7 +29,7 @@ func totalSize(ctx context.Context, sources []string) (total int64) {
 		}
 		_ = filepath.WalkDir(source, func(path string, _ fs.DirEntry, _ error) error { // it fails only if ctx ends
 			if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-				if info.Size() <= maxFileSize || filepath.Ext(path) == ".pack" {
+				if path == source || info.Size() <= maxFileSize || filepath.Ext(path) == ".pack" {
 					total += info.Size()
 				}
 			}

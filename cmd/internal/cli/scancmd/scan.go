@@ -39,9 +39,9 @@ func NewCmdScan() *cmdutil.Command {
 			It omits what your roles do not let you read. Only an admin can identify every token.
 
 			The exit code is 5 if something is revoked or withdrawn, or with --leaked, if a secret
-			is still valid. Otherwise, it is 1 if something was skipped: it is unreadable, locked or
-			larger than 64 MiB, or with --leaked, a secret that you may not identify. Stdin has no
-			size limit.
+			is still valid. Otherwise, it is 1 if something was skipped: it is unreadable or locked,
+			a file of more than 64 MiB in a directory, or with --leaked, a secret that you may not
+			identify. Arguments and stdin have no size limit.
 
 			In git's objects, only a valid secret gives 5. These give 1 only with --strict: what
 			is skipped in git's history, an unreadable archive within a directory or diff, and a

@@ -170,15 +170,29 @@ func TestUnknownIsNeverClean(t *testing.T) {
 func TestSpecialFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	check(t, os.Mkdir("dir", 0o700), os.WriteFile("key", keyPEM, 0o600), syscall.Mkfifo("dir/pipe", 0o600), os.Symlink(".", "dir/loop"), os.Symlink("self", "dir/self"),
-		os.Symlink("missing", "dir/dangling"), os.Symlink("../key", "dir/link"), os.Symlink("dir", "alias"), os.WriteFile("large", nil, 0o600), os.Truncate("large", 64<<20+1))
+		os.Symlink("missing", "dir/dangling"), os.Symlink("../key", "dir/link"), os.Symlink("dir", "alias"))
 	handle := node(t, new([]string), ourKey)
 	if r := scanJSON(t, handle, 0, "alias"); len(r.Items) != 1 || r.Items[0].Path != "alias/link" {
 		t.Errorf("a directory gives %+v", r)
 	}
-	if r := scanJSON(t, handle, 1, "dir/pipe", "dir/self", "large", "missing", "key"); len(r.Skipped) != 4 || len(r.Items) != 1 {
+	if r := scanJSON(t, handle, 1, "dir/pipe", "dir/self", "missing", "key"); len(r.Skipped) != 3 || len(r.Items) != 1 {
 		t.Errorf("unreadable arguments give %+v", r)
 	}
 	scanJSON(t, handle, 5, "--leaked", "missing", "key")
+}
+
+func TestLargeFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	f := must(os.Create("large"))
+	must(f.WriteAt(keyPEM, 65<<20))
+	check(t, f.Close())
+	handle := node(t, new([]string), ourKey)
+	if r := scanJSON(t, handle, 5, "--leaked", "large"); len(r.Items) != 1 || len(r.Skipped) != 0 {
+		t.Errorf("as an argument, it gives %+v", r)
+	}
+	if got := clitest.Run(t, handle, "scan --leaked ."); got.Code != 1 || !strings.Contains(got.Stderr, "pass it as an argument") {
+		t.Errorf("in a directory, it gives %+v", got)
+	}
 }
 
 func TestNamesStayText(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
@@ -27,12 +28,15 @@ import (
 )
 
 const (
-	maxFileSize     = 64 << 20
+	maxFileSize     = 64 << 20 // in a directory, which may also contain disk images and databases
 	maxResponseSize = 4 << 20
 	sourceTimeout   = 10 * time.Second // for a server, or a special file that blocks
 )
 
-var errTooLarge = errors.New("it is larger than 64 MiB; pass it on stdin")
+var (
+	errTooLarge = errors.New("it is larger than 64 MiB; pass it as an argument")
+	errEndless  = errors.New("it claims to be empty, but is larger than 64 MiB; pass it on stdin")
+)
 
 // A reader passes the finds of each source to the matcher. A source that fails is skipped, but a failed
 // lookup ends the scan.
@@ -165,12 +169,17 @@ func (r *reader) readFile(src source) error {
 		return err
 	}
 	defer f.Close()
-	limit := int64(maxFileSize)
-	if info, err := f.Stat(); err != nil {
+	info, err := f.Stat()
+	if err != nil {
 		return err
-	} else if src.gitObjects {
-		limit = max(limit, info.Size())
-	} else if info.Size() > limit {
+	}
+	limit, errLimit := int64(maxFileSize), errTooLarge
+	switch {
+	case info.Size() == 0:
+		errLimit = errEndless
+	case !src.inDirectory || src.gitObjects:
+		limit = math.MaxInt64 - 1
+	case info.Size() > limit:
 		return errTooLarge
 	}
 	// Some files in /proc block or never end, although they claim to be regular and empty.
@@ -183,7 +192,7 @@ func (r *reader) readFile(src source) error {
 	if err := r.scan(src, file); err != nil || in.N > 0 {
 		return err
 	}
-	return errTooLarge
+	return errLimit
 }
 
 var hasScheme = regexp.MustCompile(`^[a-zA-Z]+://`)
