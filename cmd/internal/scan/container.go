@@ -163,6 +163,7 @@ func (w *walk) readZstd(in *bufio.Reader, l layer) error {
 func (w *walk) readTar(in *bufio.Reader, l layer) error {
 	counted := &countingReader{r: in}
 	archive := tar.NewReader(counted)
+	var end int64 // of the last member's data
 	for {
 		header, err := archive.Next()
 		if err == io.EOF {
@@ -176,15 +177,34 @@ func (w *walk) readTar(in *bufio.Reader, l layer) error {
 		} else if err := w.decode(archive, member); err != nil {
 			return err
 		}
+		end = counted.n
 	}
 	if counted.err != nil { // archive/tar accepts an archive that lacks its end marker
-		return io.ErrUnexpectedEOF
+		return checkUnmarkedEnd(end, counted.n, l)
 	}
 	for startsWith(in, "\x00") { // another archive may follow the padding
 		b, _ := in.Peek(in.Buffered())
 		_, _ = in.Discard(len(b) - len(bytes.TrimLeft(b, "\x00"))) // it is buffered
 	}
 	return nil
+}
+
+const errNoEndMarker problem = "it has no end marker, so it may be truncated; if it is complete, pass it through gzip to stdin"
+
+// checkUnmarkedEnd accepts a tar archive without the two zero blocks at its end, if something else shows
+// that it is complete. dataEnd is the end of its last member's data.
+func checkUnmarkedEnd(dataEnd, size int64, l layer) error {
+	const block = 512
+	padded := (dataEnd + block - 1) / block * block
+	switch {
+	case dataEnd == 0:
+		return io.ErrUnexpectedEOF
+	case size == padded && !l.delimited: // an interrupted copy often ends between two members
+		return errNoEndMarker
+	case size == padded, size == padded+block, size == dataEnd: // umoci also omits the last padding
+		return nil
+	}
+	return io.ErrUnexpectedEOF
 }
 
 func isSparse(h *tar.Header) bool {

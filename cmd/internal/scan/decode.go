@@ -38,6 +38,7 @@ type layer struct {
 	depth     int
 	zstdDepth int  // the number of enclosing zstd streams
 	archived  bool // inside any container
+	delimited bool // directly inside a container, which reports if the stream is truncated
 	// fragment marks what may be only a part of something that is also read whole. That a fragment is
 	// unreadable is not reported.
 	fragment bool
@@ -51,6 +52,14 @@ func (l layer) member(name string) layer {
 	}
 	l.File = joinNames(l.File, name)
 	l.depth++
+	l.delimited = true
+	return l
+}
+
+// encoded returns the layer of data that the text of l encodes.
+func (l layer) encoded() layer {
+	l = l.member("")
+	l.delimited = false
 	return l
 }
 

@@ -108,6 +108,7 @@ var wrappers = map[string]func(string) string{
 	"zip":            func(s string) string { return zipOf(zip.Deflate, "dir/", "", "empty", "", "dir/k", s) },
 	"stored zip":     func(s string) string { return zipOf(zip.Store, "k", s, "z", "other") },
 	"sized zip":      func(s string) string { return rawZip(0, zip.Store, s) },
+	"APK":            func(s string) string { return withSigningBlock(zipOf(zip.Deflate, "k", s), 9, "signature") },
 	"git object":     looseObject,
 	"Secret":         inSecret,
 	"base64":         wrapped,
@@ -325,9 +326,42 @@ func TestTruncatedContainers(t *testing.T) {
 		gzipped(text): 3, inZstd(text): 4, tarOf("a", "other", "k", text): headSize, zipOf(zip.Deflate, "a", "other", "k", text): 4, deltaPack(text): 8,
 	} {
 		for n := recognized; n <= len(input); n++ {
+			if strings.HasSuffix(input[:n], "\x00other") { // a complete layer from umoci
+				continue
+			}
 			if finds := scanAll(t, input[:n]); !has(finds, PrivateKey, key) && !slices.ContainsFunc(finds, isSkipped) {
 				t.Fatalf("the first %d bytes of %q pass silently", n, input)
 			}
+		}
+	}
+}
+
+func TestTarWithoutEndMarker(t *testing.T) {
+	key := newEd25519()
+	text := pkcs8PEM(key)
+	whole := tarOf("k", text)
+	unpadded, padded := whole[:512+len(text)], whole[:1024]
+	for name, input := range map[string]string{
+		"unpadded":       unpadded,
+		"one zero block": whole[:1536],
+		"image layer":    tarOf("blob", gzipped(unpadded)),
+		"compressed":     inZstd(padded),
+		"member":         tarOf("layer.tar", padded),
+	} {
+		checkFound(t, name, input, PrivateKey, key)
+	}
+	longName := tarOf("k", text, strings.Repeat("n", 200), "other")
+	for name, c := range map[string]struct{ input, want string }{
+		"between members":    {padded, "no end marker"},
+		"in base64":          {tarOf("a", inSecret(padded)), "no end marker"},
+		"in the data":        {gzipped(unpadded[:len(unpadded)-1]), "truncated or damaged"},
+		"in the padding":     {gzipped(padded[:1000]), "truncated or damaged"},
+		"in a header":        {gzipped(longName[:1100]), "truncated or damaged"},
+		"after a PAX header": {gzipped(longName[:2048]), "truncated or damaged"},
+		"without checksum":   {gzipped(padded)[:len(gzipped(padded))-8], "truncated or damaged"},
+	} {
+		if finds := scanAll(t, c.input); !slices.ContainsFunc(finds, func(f Find) bool { return strings.Contains(f.Problem, c.want) }) {
+			t.Errorf("%s: found %+v, want %q", name, finds, c.want)
 		}
 	}
 }

@@ -173,7 +173,7 @@ func (w *walk) resolve(c candidate, l layer) {
 		err = w.expand(len(c.data))
 	}
 	if err == nil {
-		err = w.decode(bytes.NewReader(c.data), l.member(""))
+		err = w.decode(bytes.NewReader(c.data), l.encoded())
 	}
 	if err != nil {
 		w.skip(l, "encoded data", err)

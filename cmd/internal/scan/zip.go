@@ -68,10 +68,53 @@ func (w *walk) readZip(in *bufio.Reader, l layer) error {
 			w.skip(member, "zip member", err)
 		}
 	}
+	if err := w.readSigningBlock(in, l); err != nil {
+		return err
+	}
 	if !startsWith(in, zipDirectory) {
 		return zip.ErrFormat
 	}
 	return nil
+}
+
+// An APK has its signatures between the last member and the directory: zeros that align the block, its
+// size, pairs of an ID and a value that each begin with their length, the size again, and a magic number.
+const (
+	signingBlockMagic  = "APK Sig Block 42"
+	signingBlockFooter = 8 + len(signingBlockMagic)
+	signingBlockHead   = 16<<10 + 32 // covers the longest padding, the size and the first pair's length
+)
+
+// findSigningBlock reports whether b begins like an APK's signing block. size excludes its own field.
+func findSigningBlock(b []byte) (padding int, size int64, ok bool) {
+	const minPair, overhead = 4, uint64(8 + signingBlockFooter)
+	zeros := len(b) - len(bytes.TrimLeft(b, "\x00"))
+	if len(b) < zeros+16 {
+		return 0, 0, false
+	}
+	for padding := zeros; padding >= max(0, zeros-3); padding-- { // the size may begin with zeros too
+		size, pair := binary.LittleEndian.Uint64(b[padding:]), binary.LittleEndian.Uint64(b[padding+8:])
+		if overhead < size && size <= math.MaxInt32 && minPair <= pair && pair <= size-overhead {
+			return padding, int64(size), true
+		}
+	}
+	return 0, 0, false
+}
+
+// readSigningBlock scans an APK's signing block, if one is next. Publishers add their own data to it.
+func (w *walk) readSigningBlock(in *bufio.Reader, l layer) error {
+	head, _ := in.Peek(signingBlockHead) // the next read fails again
+	padding, size, ok := findSigningBlock(head)
+	if !ok {
+		return nil
+	}
+	_, _ = in.Discard(padding + 8) // it is buffered
+	w.readText(bufio.NewReader(io.LimitReader(in, size-int64(signingBlockFooter))), l)
+	if !startsWith(in, string(binary.LittleEndian.AppendUint64(nil, uint64(size)))+signingBlockMagic) {
+		return zip.ErrFormat
+	}
+	_, err := in.Discard(signingBlockFooter)
+	return err
 }
 
 // zipData reads the compressed data of a member. CRC is valid once it has returned io.EOF.
@@ -141,12 +184,16 @@ func (d *zipData) beforeDescriptor(limit int) (int, error) {
 	b, _ := d.in.Peek(d.in.Buffered())
 	limit = min(limit, len(b)-needed+1)
 	for i := range occurrences(b, zipDescriptor, 0, limit) {
-		length, ok := descriptorLength(b[i:], d.read+uint64(i))
-		if !ok {
+		if binary.LittleEndian.Uint32(b[i+8:]) != uint32(d.read+uint64(i)) { // a descriptor states the size
 			continue
 		}
 		if i > 0 {
 			return i, nil
+		}
+		b, _ = d.in.Peek(shortDescriptor + signingBlockHead) // the next read fails again
+		length, ok := descriptorLength(b)
+		if !ok {
+			return 1, nil
 		}
 		d.CRC, d.size = binary.LittleEndian.Uint32(b[4:]), d.read
 		_, err := d.in.Discard(length)
@@ -159,17 +206,15 @@ func (d *zipData) beforeDescriptor(limit int) (int, error) {
 const shortDescriptor, longDescriptor = 16, 24
 
 // descriptorLength returns the length of the descriptor at the start of b. ok is false if it is only
-// data with the same signature: a member's descriptor states its size, and another record follows.
-func descriptorLength(b []byte, size uint64) (length int, ok bool) {
-	if binary.LittleEndian.Uint32(b[8:]) != uint32(size) {
-		return 0, false
-	}
+// data with the same signature: another record or an APK's signing block follows a member's descriptor.
+func descriptorLength(b []byte) (length int, ok bool) {
 	for _, length := range []int{shortDescriptor, longDescriptor} {
 		if hasPrefix(b[length:], zipMember) || hasPrefix(b[length:], zipDirectory) {
 			return length, true
 		}
 	}
-	return 0, false
+	_, _, ok = findSigningBlock(b[shortDescriptor:])
+	return shortDescriptor, ok
 }
 
 // endsWithZip reports whether an archive is appended to other data, as in an executable JAR file.
