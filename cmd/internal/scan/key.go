@@ -111,6 +111,8 @@ func rsaKey(n, e, d, p, q *big.Int) crypto.PublicKey {
 	return rsaPublicKey(n, e)
 }
 
+const damagedDER = "a private key is damaged, or of an unsupported type"
+
 // privateDER reads PKCS#8, PKCS#1 or SEC 1.
 func (f *finder) privateDER(der []byte) bool {
 	var fields cryptobyte.String
@@ -132,7 +134,7 @@ func (f *finder) privateDER(der []byte) bool {
 	if key, err := userinput.PrivateKey("", der); err == nil {
 		return f.key(PrivateKey, key.Public())
 	}
-	f.add(Find{Kind: Unreadable, Problem: "a private key is damaged, or of an unsupported type"})
+	f.add(Find{Kind: Unreadable, Problem: damagedDER})
 	return true
 }
 

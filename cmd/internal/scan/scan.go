@@ -320,7 +320,7 @@ type finder struct {
 	pemBlocks []span // decoded, but not yet reached by the search for runs
 
 	// ends has the end of what each decoder has read, which may be in a later chunk.
-	ends struct{ jwk, percent, escapedDigits, run, pem, wrapped, joined, unescaped int }
+	ends struct{ jwk, percent, escapedDigits, run, pem, wrapped, joined, unescaped, quoted int }
 }
 
 // take removes the candidates up to an offset, and returns them in order.

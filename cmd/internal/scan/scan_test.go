@@ -425,7 +425,7 @@ func FuzzScan(f *testing.F) {
 	for _, text := range []string{pkcs8PEM(key), openSSHPEM(key), openSSHPEM(newEd25519()), jwkOf(key), jwkOf(rsaTestKey()), signJWT(key, `{"exp":1}`), string(cert.Raw),
 		string(javaKeystore(cert)), string(x509.MarshalPKCS1PrivateKey(rsaTestKey())), string(must(ssh.MarshalPrivateKey(rsaTestKey(), "")).Bytes),
 		string(must(pkcs12.Modern2023.WithIterations(1).Encode(key, cert, nil, ""))), string(must(pkcs12.LegacyRC2.WithIterations(1).Encode(key, cert, nil, ""))),
-		compose.NewToken(authority.TokenPrefix, compose.NewTokenID())} {
+		compose.NewToken(authority.TokenPrefix, compose.NewTokenID()), inMail(inHTML(pkcs8PEM(key), "\n", "<br>", "M", "&#77;"))} {
 		f.Add(text)
 		f.Add("commit 0123456\ndiff --git a/k b/k\n" + prefixed("+", wrapped(text)))
 	}
@@ -444,7 +444,7 @@ func FuzzScan(f *testing.F) {
 func BenchmarkScan(b *testing.B) {
 	inputs := map[string]string{"source": string(must(os.ReadFile("text.go"))), "base64": wrapped(strings.Repeat(rand.Text(), 100)), "hashes": fmt.Sprintf("%x\n", sha256.Sum256(nil)),
 		"certificates": armor("CERTIFICATE", selfSigned(newECDSA()).Raw), "run": "A", "dashes": "-", "BEGIN": "-----BEGIN PRIVATE KEY-----", "kty": `"kty"`, "chy": "chyjoin_eyJ",
-		"percent": "%25", "backslashes": strings.Repeat("QUFB", 10) + `\\`, "hunks": "\ndiff --git a/k b/k\n@@ -1 +1 @@\n+\x00",
+		"mails": inMail("a=b"), "percent": "%25", "backslashes": strings.Repeat("QUFB", 10) + `\\`, "hunks": "\ndiff --git a/k b/k\n@@ -1 +1 @@\n+\x00",
 		"dots": strings.Repeat("a", minRun) + ".", "diff": "-----BEGIN PRIVATE KEY-----\n+-----END PRIVATE KEY-----\n"}
 	for name, text := range inputs {
 		b.Run(name, func(b *testing.B) {

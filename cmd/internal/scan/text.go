@@ -108,7 +108,7 @@ func occurrences(text []byte, word string, from, to int) iter.Seq[int] {
 
 func rareIndex(word string) int {
 	for i := range len(word) {
-		if c := word[i]; c == '@' || c == 'G' || c == '-' {
+		if c := word[i]; c == '@' || c == 'G' || c == '-' || c == 'q' {
 			return i
 		}
 	}
@@ -144,6 +144,7 @@ func (f *finder) text(text []byte, from, to int) {
 	}
 	f.percentEncoded(text, from, to)
 	f.escapedDigits(text, from, to)
+	f.quotedPrintable(text, from, to)
 	for start, end := range anyBase64.runs(text, max(from, f.ends.run), to) {
 		f.run(text, start, end)
 	}
@@ -232,6 +233,7 @@ func (f *finder) pem(text []byte, begin int) (end int, ok bool) {
 	f.offset = begin
 	label, start, damaged := string(m[1]), begin+len(m[0]), false
 	var previous []byte
+	first := len(f.finds)
 	for _, side := range []byte{notDiff, oldSide, newSide} {
 		body := pemBody(text, start, side)
 		size := len(body)
@@ -248,6 +250,11 @@ func (f *finder) pem(text []byte, begin int) (end int, ok bool) {
 			end, ok = start+size, true
 		}
 		previous = data
+		if data, dek := markupData(body, side); data != nil && !bytes.Equal(data, previous) {
+			if f.markupBlock(label, dek, data, first) {
+				end, ok = max(end, start+size), true
+			}
+		}
 		// Code may mention both labels, and a diff may omit the middle of a block.
 		for range stdBase64.runs(body, 0, len(body)) {
 			damaged = !bytes.Contains(body, []byte("\n@@ "))
@@ -255,7 +262,7 @@ func (f *finder) pem(text []byte, begin int) (end int, ok bool) {
 		}
 	}
 	if !ok && damaged && strings.HasSuffix(label, "PRIVATE KEY") {
-		f.add(Find{Kind: Unreadable, Problem: "a private key is damaged"})
+		f.add(Find{Kind: Unreadable, Problem: "a private key is damaged, or in an unsupported encoding"})
 	}
 	return end, ok
 }
