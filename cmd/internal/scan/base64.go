@@ -80,7 +80,7 @@ func isRevokedHost(text []byte, i int) bool {
 	return len(fields) == 3 && string(fields[0]) == "@revoked"
 }
 
-// plausible reports whether digits begin like DER, a Java keystore, an SSH key, a container or text.
+// plausible reports whether digits begin like DER, a Java keystore, an SSH or OpenPGP key, a container or text.
 func plausible(digits []byte) bool {
 	head := make([]byte, 12)
 	_, _ = base64.RawStdEncoding.Decode(head, digits[:16]) // all digits are valid
@@ -101,7 +101,7 @@ func plausible(digits []byte) bool {
 	case head[0] == 0x30:
 		return head[1]&^3 == 0x80 || head[2] == 0x02 || head[2] == 0x30
 	}
-	return isJavaKeystore(head) || isZlib(head) || containerOf(head) != nil
+	return isJavaKeystore(head) || isZlib(head) || beginsLikeOpenPGPKey(head) || containerOf(head) != nil
 }
 
 const (

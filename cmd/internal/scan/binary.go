@@ -74,6 +74,9 @@ func (f *finder) binary(data []byte) (ok bool) {
 		return f.openSSH(data)
 	case bytes.HasPrefix(data, []byte{0, 0, 0}):
 		return f.sshKey(data)
+	case hasOpenPGPKey(data), isGPGAgentKey(data):
+		f.add(openPGPKey)
+		return true
 	}
 	in := cryptobyte.String(data)
 	for der := cryptobyte.String(nil); in.ReadASN1Element(&der, asn1.SEQUENCE) && f.der(der); {

@@ -29,8 +29,9 @@ const (
 	Certificate Kind = "certificate"
 	JWT         Kind = "jwt"
 	APIToken    Kind = "api_token"
-	Unreadable  Kind = "unreadable" // a private key or keystore that is locked or damaged, or a file that a diff omits
-	Unopened    Kind = "unopened"   // a container or an encoding that was not read completely
+	Unreadable  Kind = "unreadable"  // a private key or keystore that is locked or damaged, or a file that a diff omits
+	Unopened    Kind = "unopened"    // a container or an encoding that was not read completely
+	Unsupported Kind = "unsupported" // a private key for a protocol that the cluster does not implement
 )
 
 // Secret reports whether an object of this kind grants access.
@@ -58,7 +59,7 @@ type Find struct {
 	X509, SSHCertificate []byte // a Certificate has one of them
 	Token                *Token // of a JWT
 	TokenHash            []byte // of an APIToken: see wire.Lookup
-	Problem              string // why it is Unreadable or Unopened
+	Problem              string // why it is Unreadable, Unopened or Unsupported
 	InArchive            bool   // in any container, including compressed data
 }
 

@@ -425,7 +425,8 @@ func FuzzScan(f *testing.F) {
 	for _, text := range []string{pkcs8PEM(key), openSSHPEM(key), openSSHPEM(newEd25519()), jwkOf(key), jwkOf(rsaTestKey()), signJWT(key, `{"exp":1}`), string(cert.Raw),
 		string(javaKeystore(cert)), string(x509.MarshalPKCS1PrivateKey(rsaTestKey())), string(must(ssh.MarshalPrivateKey(rsaTestKey(), "")).Bytes),
 		string(must(pkcs12.Modern2023.WithIterations(1).Encode(key, cert, nil, ""))), string(must(pkcs12.LegacyRC2.WithIterations(1).Encode(key, cert, nil, ""))),
-		compose.NewToken(authority.TokenPrefix, compose.NewTokenID()), inMail(inHTML(pkcs8PEM(key), "\n", "<br>", "M", "&#77;"))} {
+		compose.NewToken(authority.TokenPrefix, compose.NewTokenID()), inMail(inHTML(pkcs8PEM(key), "\n", "<br>", "M", "&#77;")),
+		pgpKeyPacket(pgpSecretKey), pgpArmor("PRIVATE KEY BLOCK", pgpKeyPacket(pgpSecretKey))} {
 		f.Add(text)
 		f.Add("commit 0123456\ndiff --git a/k b/k\n" + prefixed("+", wrapped(text)))
 	}

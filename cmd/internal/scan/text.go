@@ -133,6 +133,7 @@ func (s span) len() int { return s.end - s.start }
 // text finds the objects that begin in text[from:to]. Calls must cover a window in ascending order.
 func (f *finder) text(text []byte, from, to int) {
 	for i := range occurrences(text, "BEGIN ", from, to) {
+		f.armoredOpenPGP(text, i)
 		if end, ok := f.pem(text, i); ok {
 			f.pemBlocks = append(f.pemBlocks, span{i, end})
 		}

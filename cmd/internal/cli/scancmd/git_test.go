@@ -23,6 +23,7 @@ xz() { printf '\3757zXZ\0\1\2'; }
 jks() { printf '\376\355\376\355\0\0\0\2\53\6\1\4\1\52\2'; }
 locked() { printf '%s\n' '-----BEGIN EC PRIVATE KEY-----' 'Proc-Type: 4,ENCRYPTED' "DEK-Info: AES-128-CBC,$(printf %032d 0)" '' "$(printf %064d 0)" '-----END EC PRIVATE KEY-----'; }
 jar() { locked >k; commit; mkdir ../jars; git archive --format=zip -o ../jars/app.jar HEAD; }
+pgp() { printf '\305\113\6time\33\0\0\0\40%032d\0%032d' 1 2; }
 picture() { printf '\211PNG\r\n\32\n\0\0\0\rIHDR'; }
 staged() { git add -A; git diff --cached --text | LC_ALL=C sed '/^-/d' >../diff; }
 mkdir repo; cd repo; git init -q -b main; commit
@@ -59,6 +60,7 @@ func TestRepositoriesAndArchives(t *testing.T) {
 		"xz in a directory":   {script: "xz >f.xz; commit", args: "--leaked repo", strict: 1, output: "xz -d"},
 		"xz in a diff":        {script: "xz >f.xz; staged", args: "--leaked diff", strict: 1, output: "xz -d"},
 		"xz as an argument":   {script: "xz >f.xz", args: "repo/f.xz", code: 1, strict: 1, output: "xz -d"},
+		"OpenPGP private key": {script: "pgp >k", args: "repo/k", strict: 1, output: "OpenPGP"},
 		"picture in a diff":   {script: "picture >p.png; staged", args: "--leaked diff", output: "skipped: 0"},
 		"archive in a diff":   {script: "tar czf k.tgz -C .. key; staged", args: "--leaked diff", code: 5, strict: 5, output: "file k.tgz!key"},
 		"zip":                 {script: "cp ../key .; commit; git archive -o ../k.zip HEAD", args: "--leaked k.zip", code: 5, strict: 5, output: "skipped: 0"},

@@ -115,6 +115,9 @@ func (m *matcher) add(f find) error {
 	case scan.Unopened:
 		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: f.inDirectory || f.InDiff || f.History})
 		return nil
+	case scan.Unsupported:
+		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: true})
+		return nil
 	}
 	f.identify()
 	m.batch, m.batchBytes = append(m.batch, &f), m.batchBytes+len(f.X509)+len(f.SSHCertificate)+len(f.SPKI)

@@ -44,8 +44,8 @@ func NewCmdScan() *cmdutil.Command {
 			identify. Arguments and stdin have no size limit.
 
 			In git's objects, only a valid secret gives 5. These give 1 only with --strict: what
-			is skipped in git's history, an unreadable archive within a directory or diff, and a
-			locked key in an archive within a directory.`,
+			is skipped in git's history, an unreadable archive within a directory or diff, a locked
+			key in an archive within a directory, and an OpenPGP private key.`,
 		Examples: []string{
 			"chancery scan --leaked --strict . backup.tgz",
 			"chancery scan /etc /opt/app tls://web.example.com:443",
