@@ -51,9 +51,14 @@ func newCmdRotationList() *cmdutil.Command {
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},
-		Run: cmdutil.ListAction((*client.Client).Rotations,
-			output.View{Columns: 7, Header: []string{"KEY", "SIGNS", "VERSION", "PHASE", "NEXT", "EARLIEST", "WAITS FOR", "PAUSED BY", "RETIRING", "OWNER"}}, rotationCells),
+		Run: runRotationList,
 	}
+}
+
+func runRotationList(s *cmdutil.Session) error {
+	table := output.View{Columns: 7, Header: []string{"KEY", "SIGNS", "VERSION", "PHASE", "NEXT", "EARLIEST", "WAITS FOR", "PAUSED BY", "RETIRING", "OWNER"}}
+	cells := func(r wire.KeyRotation) []string { return rotationCells(r, s.Format) }
+	return cmdutil.ListAction((*client.Client).Rotations, table, cells)(s)
 }
 
 func newCmdRotationShow() *cmdutil.Command {
@@ -87,9 +92,9 @@ func runRotationResume(s *cmdutil.Session) error {
 	return operation.Run(s, wire.Committed, cmdutil.WithName(s, (*client.Client).ResumeRotation, wire.ResumeRotation{Comment: s.String("comment")}))
 }
 
-func rotationCells(r wire.KeyRotation) []string {
+func rotationCells(r wire.KeyRotation, format string) []string {
 	return []string{r.Key, output.Number(r.ActiveVersion), output.Number(r.Rotation.Version), r.Rotation.Phase, output.OrDash(r.Rotation.Next), output.Time(r.Rotation.EarliestAt),
-		output.OrDash(strings.Join(blockers(r.Rotation.WaitsFor), ", ")), output.OrDash(string(r.Rotation.PausedBy)), retiringText(r.Rotation.Retiring), r.Owner}
+		output.OrDash(strings.Join(blockers(r.Rotation.WaitsFor), ", ")), output.OrDash(string(r.Rotation.PausedBy)), retiringText(r.Rotation.Retiring, format), r.Owner}
 }
 
 func blockers(waits []wire.Blocker) (out []string) {
@@ -99,10 +104,13 @@ func blockers(waits []wire.Blocker) (out []string) {
 	return out
 }
 
-func retiringText(steps []wire.Step) string {
+// retiringText lists the retiring versions. A table shows only the newest, but programs read all of
+// them from CSV.
+func retiringText(steps []wire.Step, format string) string {
 	const maxListed = 10
+	isCSV := format == output.FormatCSV || format == output.FormatExcel
 	var parts []string
-	if older := len(steps) - maxListed; older > 0 {
+	if older := len(steps) - maxListed; older > 0 && !isCSV {
 		parts = append(parts, fmt.Sprintf("%d older", older))
 		steps = steps[older:]
 	}
