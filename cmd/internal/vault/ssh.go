@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -20,7 +22,9 @@ func (c *call) signSSH() error {
 	f.refuse("critical_options", "key_id")
 	f.ignore("name") // hvac repeats the role
 	in := wire.SignSSH{PublicKey: f.required("public_key"), TTL: f.duration("ttl"), Logins: f.list("valid_principals"), Extensions: f.stringMap("extensions")}
+	usage := compose.UsageSSHLogin
 	if f.choice("cert_type", "user", "host") == "host" {
+		usage = compose.UsageSSHHost
 		in.Logins, in.Hosts = nil, in.Logins
 		if len(in.Hosts) == 0 {
 			f.failf("valid_principals is required for a host certificate")
@@ -30,7 +34,7 @@ func (c *call) signSSH() error {
 	if err := cmp.Or(c.checkFields(), err, c.checkMountable()); err != nil {
 		return err
 	}
-	if in.Profile, err = c.sshProfile(role); err != nil {
+	if in.Profile, err = c.sshProfile(role, usage); err != nil {
 		return err
 	}
 	if len(in.Logins)+len(in.Hosts) == 0 {
@@ -52,8 +56,8 @@ func (c *call) signSSH() error {
 }
 
 // sshProfile returns the profile for a role, or "" for the default one. The default may allow more
-// than any role, so it applies only while the key has no profile of its own.
-func (c *call) sshProfile(role string) (string, error) {
+// than any role, so it applies only while the key has no profile of its own for this usage.
+func (c *call) sshProfile(role, usage string) (string, error) {
 	if name := c.target + "-" + role; c.isKeyProfile(c.view, name) {
 		return name, nil
 	}
@@ -65,7 +69,7 @@ func (c *call) sshProfile(role string) (string, error) {
 		return "", err
 	}
 	for _, p := range v.Profiles() {
-		if c.isKeyProfile(v, p.Name) {
+		if c.isKeyProfile(v, p.Name) && slices.Contains(p.Usage, usage) && !c.belongsToOtherKey(v, p.Name) {
 			return "", wire.Errorf(wire.ProfileNotFound, "unknown role: there is no SSH profile %s-%s or %[2]s", c.target, role).WithHint("chancery profile list")
 		}
 	}
@@ -76,6 +80,20 @@ func (c *call) sshProfile(role string) (string, error) {
 // ssh-host are not, even for a key named ssh.
 func (c *call) isKeyProfile(v *state.View, name string) bool {
 	return strings.HasPrefix(name, c.target+"-") && pki.Builtin(name) == nil && isSSHProfile(v, name)
+}
+
+// belongsToOtherKey reports whether a profile is named after an SSH key with a longer name than the
+// requested one. If the keys people and people-eu exist, people-eu-ops is a role of people-eu.
+func (c *call) belongsToOtherKey(v *state.View, profile string) bool {
+	for end := len(c.target) + 1; end < len(profile); end++ {
+		if profile[end] != '-' {
+			continue
+		}
+		if k := v.Key(lifecycle.KeyID(profile[:end])); k != nil && k.Purpose == lifecycle.ForSSH {
+			return true
+		}
+	}
+	return false
 }
 
 func isSSHProfile(v *state.View, name string) bool {

@@ -59,6 +59,35 @@ func TestUnknownSSHRole(t *testing.T) {
 	f.ok(t, "POST ssh/sign/opps", body)
 }
 
+func TestSSHProfileRestrictsOnlyItsCertificateType(t *testing.T) {
+	f := newFixture(t)
+	host := pki.Builtin(lifecycle.ProfileSSHHost).Terms
+	host.Names = []lifecycle.NameRule{{Requester: "app", DNS: []string{"web.corp.test"}}}
+	f.Ledger.Must(t, &command.SetProfile{Name: lifecycle.ProfileSSHHost, Terms: host})
+	request := sshRequest(t, `"cert_type":"host","valid_principals":"web.corp.test"`)
+
+	f.addSSHProfile(t, "people-ops")
+	if cert := f.ok(t, "POST ssh/sign/servers", request).sshCertificate(t); cert.CertType != ssh.HostCert {
+		t.Errorf("got a certificate of type %d", cert.CertType)
+	}
+	f.Ledger.Must(t, &command.SetProfile{Name: "people-web", Terms: host})
+	f.expect(t, http.StatusBadRequest, appToken, "POST ssh/sign/servers", request)
+}
+
+func TestSSHProfileOfKeyWithLongerName(t *testing.T) {
+	f := newFixture(t)
+	body := signingRequests(t)["POST ssh/sign/ops"]
+	f.addSSHProfile(t, "people-eu-ops")
+	f.expect(t, http.StatusBadRequest, appToken, "POST ssh/sign/ops", body) // it is the role eu-ops
+
+	f.addKey(t, "people-eu", lifecycle.ForSSH, lifecycle.EdDSA)
+	if r := f.ok(t, "POST ssh/sign/ops", body); len(r.Warnings) != 1 {
+		t.Errorf("the default profile gives the warnings %q", r.Warnings)
+	}
+	f.addSSHProfile(t, "people-eu")
+	f.expect(t, http.StatusBadRequest, appToken, "POST ssh/sign/ops", body) // it is the role eu
+}
+
 func TestSSHLoginDefaultsToCaller(t *testing.T) {
 	cert := newFixture(t).ok(t, "POST ssh/sign/ops", sshRequest(t, `"valid_principals":""`)).sshCertificate(t)
 	if !slices.Equal(cert.ValidPrincipals, []string{"app"}) {
