@@ -322,10 +322,13 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 
 // checkRead refuses a change that the caller built from values that have changed since.
 func (r Request) checkRead(v *state.View, body command.Body) error {
-	if r.Read != "" && !compose.MatchesRead(r.Read, body, r.visibleBase(v, body)) {
-		return Refuse(state.PreconditionFailed, "run the command again", "the object has changed since the request was built from it")
+	if r.Read == "" || compose.MatchesRead(r.Read, body, r.visibleBase(v, body)) {
+		return nil
 	}
-	return nil
+	if field := r.unknownStoredField(v, body); field != "" { // a retry would read the same values
+		return Refuse(state.PreconditionFailed, upgradeClient, "the stored object has %s, which this client does not know", field)
+	}
+	return Refuse(state.PreconditionFailed, "run the command again", "the object has changed since the request was built from it")
 }
 
 // headerOf returns the header of a caller's command, without the signature.

@@ -148,6 +148,28 @@ func (r Request) visibleBase(v *state.View, body command.Body) []byte {
 	return command.Marshal(&stored)
 }
 
+// unknownStoredField returns a field that the client cannot have read, and that is set in the object
+// that body replaces. It returns "" if there is none.
+func (r Request) unknownStoredField(v *state.View, body command.Body) string {
+	var stored reflect.Value
+	var added []addedField
+	switch c := body.(type) {
+	case *command.SetPolicy:
+		stored = reflect.ValueOf(v.Key(c.Key).Policy)
+		added = addedPolicyFields
+	case *command.SetSettings:
+		stored = reflect.ValueOf(v.Cluster().Settings)
+		added = addedSettings
+	}
+	known, _ := r.knownFormat(false)
+	for _, f := range added {
+		if f.since > known && hasField(stored, f.path) {
+			return f.path
+		}
+	}
+	return ""
+}
+
 // hasField reports whether the field at path is set in v or, if v is a list, in one of its items. An
 // empty list counts as set, because a client that sends one knows the field.
 func hasField(v reflect.Value, path string) bool {
