@@ -36,6 +36,7 @@ var purePackages = []struct {
 		"golang.org/x/mod/sumdb/tlog", // RFC 6962 hashes
 	}},
 	{folder: "fsm/tree"},
+	{folder: "fsm/internal/quote"},
 	{folder: "fsm/internal/verifier", also: []string{modulePath + "/fsm/lifecycle"}},
 	{folder: "fsm/permission", also: []string{modulePath + "/fsm/lifecycle"}},
 	{folder: "fsm/sshsig", also: []string{
@@ -49,6 +50,7 @@ var purePackages = []struct {
 var pureImports = []string{
 	"bytes", "cmp", "crypto/aes", "crypto/cipher", "crypto/sha256", "encoding", "encoding/base64", "encoding/binary", "encoding/hex", "errors", "fmt", "iter",
 	"maps", "math/bits", "net/netip", "slices", "strconv", "strings", "unicode/utf8",
+	modulePath + "/fsm/internal/quote",
 }
 
 // impureFunctions of allowed packages, by full name, with what is wrong.
@@ -60,7 +62,12 @@ var impureFunctions = map[string]string{
 	"crypto/rsa.GenerateKey": "draws randomness", "crypto/rsa.SignPSS": "draws randomness", "crypto/rsa.EncryptOAEP": "draws randomness",
 	"crypto/cipher.NewGCMWithRandomNonce": "draws randomness",
 	"crypto/ed25519.GenerateKey":          "draws randomness", "crypto/elliptic.GenerateKey": "draws randomness",
+
+	"strconv.Quote": followsUnicode, "strconv.AppendQuote": followsUnicode, "strconv.QuoteRune": followsUnicode,
+	"strconv.QuoteToGraphic": followsUnicode, "strconv.IsPrint": followsUnicode, "strconv.IsGraphic": followsUnicode,
 }
+
+const followsUnicode = "changes with Go's version of Unicode: use package quote"
 
 // mapOrder are functions that walk a map in its random order. They are fine as the
 // argument of a sort.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chancery-project/chancery/fsm/internal/quote"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -98,7 +99,7 @@ func (in *intentLines) profile(c *SetProfile) {
 	in.texts("upn", t.UPNs)
 	in.texts("policy", t.Policies)
 	for _, e := range t.Extensions {
-		in.text("extension", e.OID+" critical "+strconv.FormatBool(e.Critical)+" der "+strconv.Quote(e.DER)+" text "+strconv.Quote(e.Text))
+		in.text("extension", e.OID+" critical "+strconv.FormatBool(e.Critical)+" der "+quote.String(e.DER)+" text "+quote.String(e.Text))
 	}
 	if t.CA != nil {
 		in.flag("ca", true)
@@ -114,7 +115,7 @@ func (in *intentLines) profile(c *SetProfile) {
 
 // nameRule formats a rule as one line. It quotes names because they may contain spaces.
 func nameRule(r *lifecycle.NameRule) string {
-	parts := []string{"of " + strconv.Quote(r.Requester)}
+	parts := []string{"of " + quote.String(r.Requester)}
 	if r.Variables {
 		parts = append(parts, "with variables")
 	}
@@ -124,7 +125,7 @@ func nameRule(r *lifecycle.NameRule) string {
 	}{{"dns", r.DNS}, {"ip", r.IPs}, {"uri", r.URIs}, {"email", r.Emails}, {"login", r.Logins},
 		{"subject", r.Subject}, {"upn", r.UPNs}, {"policy", r.Policies}, {"extension", r.Extensions}} {
 		for _, s := range l.list {
-			parts = append(parts, l.kind+" "+strconv.Quote(s))
+			parts = append(parts, l.kind+" "+quote.String(s))
 		}
 	}
 	return strings.Join(parts, " ")

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/chancery-project/chancery/fsm/internal/quote"
 )
 
 // IDP is an identity provider. Callers authenticate with tokens that it signed, and need no
@@ -198,7 +200,7 @@ func (i Identity) String() string {
 	for _, c := range i.Claims {
 		value := c.Value
 		if value == "" || strings.ContainsAny(value, " \"") {
-			value = strconv.Quote(value)
+			value = quote.String(value)
 		}
 		operator := "="
 		if c.Has {

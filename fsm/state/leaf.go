@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/internal/quote"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -69,7 +70,7 @@ func (l *Leaf) Encode() []byte {
 	b = append(b, leafVersion+"\n"...)
 	line := func(name, value string) {
 		if strings.ContainsAny(value, "\n\r\"") {
-			value = strconv.Quote(value)
+			value = quote.String(value)
 		}
 		if value != "" {
 			b = append(append(append(append(b, name...), ": "...), value...), '\n')

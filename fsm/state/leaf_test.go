@@ -44,6 +44,16 @@ func TestLeafBytes(t *testing.T) {
 	}
 }
 
+// Go 1.27 knows this emoji of Unicode 16, and strconv.Quote no longer escapes it.
+func TestLeafBytesDoNotDependOnUnicodeVersion(t *testing.T) {
+	l := state.Leaf{Kind: "key.created", At: 1767355200123, Reason: "\"Zo\u00eb\" \U0001fae9"}
+	const want = "chancery-log/1\nkind: key.created\nat: 1767355200123 2026-01-02T12:00:00.123Z\n" +
+		`reason: "\"Zoë\" \U0001fae9"` + "\n"
+	if got := string(l.Encode()); got != want {
+		t.Errorf("got the leaf\n%s\nwant\n%s", got, want)
+	}
+}
+
 // TestLeafBytesOfProposals: likewise.
 func TestLeafBytesOfProposals(t *testing.T) {
 	l := state.Leaf{Kind: "proposal.approved", At: 1767355200123, Index: 44, Actor: "ada", Key: "ci", Before: "open", After: "approved",
