@@ -96,6 +96,7 @@ type Reconciler struct {
 	outdated         bool                                    // the state is too old to make key pairs by it
 	collected        []holding                               // by generate, for makePairs
 	transfers        map[lifecycle.CKAID]*transferAttempt    // by transfer ID
+	throttledUntil   time.Time                               // no transport key is requested before then
 	registration     registration
 	holdings         holdingList
 	urgent           urgentWork

@@ -29,6 +29,9 @@ type transferAttempt struct {
 
 	ahead      int       // the last result of transportKeysAhead
 	progressAt time.Time // when it changed
+
+	throttled bool                                // the key store has been too busy for a step
+	awaited   map[lifecycle.NodeID]holderProgress // the holders that an emergency replacement waits for
 }
 
 // transferStep is one step of a transfer. Each is safe to repeat after a crash.
@@ -70,7 +73,17 @@ func (r *Reconciler) stepTransfer(ctx context.Context, view *state.View, t *life
 		r.queued = true
 		return false
 	}
-	if err := r.advance(ctx, command.RefOf(t), a); err != nil {
+	err := r.advance(ctx, command.RefOf(t), a)
+	if errors.Is(err, hsm.ErrBusy) && t.Open() && t.TransportKey == nil {
+		// The nodes may share a quota. With a growing backoff, this one would lose its share, and the
+		// other holders would stop waiting for it.
+		r.throttledUntil = r.Clock().Add(firstDelay)
+		r.queued = true
+		if !a.throttled {
+			r.Log.Warn("key transfer is throttled; retrying every second", "key", t.Key, "version", t.Version, "err", err)
+		}
+		a.throttled = true
+	} else if err != nil {
 		a.backoff, r.queued = a.backoff.longer(r.Clock()), true
 		r.Log.Warn("key transfer step failed", "key", t.Key, "version", t.Version, "err", err, "retry_in", a.backoff.delay.String())
 	}
@@ -137,6 +150,9 @@ func (r *Reconciler) nextStep(view *state.View, t *lifecycle.Transfer, a *transf
 
 // mayAnnounce reports whether the node should generate its transport key now.
 func (r *Reconciler) mayAnnounce(view *state.View, t *lifecycle.Transfer, v *lifecycle.Version, a *transferAttempt) bool {
+	if r.Clock().Before(r.throttledUntil) {
+		return false // later transfers must not use the quota that an earlier one waits for
+	}
 	for _, old := range view.TransfersOf(t.Key) {
 		if old.CKAID == t.CKAID && !old.Open() && !old.Cleaned {
 			return false // its cleanup would destroy the new transport key
@@ -152,14 +168,11 @@ func (r *Reconciler) mayAnnounce(view *state.View, t *lifecycle.Transfer, v *lif
 	return ahead == 0 || r.Clock().Sub(a.progressAt) >= turnPatience
 }
 
-func (r *Reconciler) since(at lifecycle.Instant) time.Duration {
-	return r.Clock().Sub(time.UnixMilli(int64(at)))
-}
-
 // mayDeal reports whether the holders are ready and it is this node's turn to generate the key.
 // Apply accepts only one deal, but an HSM may be unable to sign while it generates a slow key.
 func (r *Reconciler) mayDeal(view *state.View, v *lifecycle.Version, a *transferAttempt) bool {
 	var delay time.Duration
+	var waiting bool
 	turn := dealerDelay
 	if !v.Emergency && r.isSlow(view.Key(v.Key).ForVersion(v.Number)) {
 		turn = turnPatience
@@ -174,10 +187,14 @@ func (r *Reconciler) mayDeal(view *state.View, v *lifecycle.Version, a *transfer
 			}
 		case !v.Emergency:
 			return false
-		case r.Reachable(t.Node) && r.since(v.Created.At) < urgentTurnPatience:
-			r.queued = true
-			return false
+		case r.awaitsHolder(view, t.Node, a):
+			waiting = true // continue, so that the timeouts of all holders run at the same time
 		}
+	}
+	if waiting {
+		r.queued = true
+		a.dealable = time.Time{}
+		return false
 	}
 	if a.dealable.IsZero() {
 		a.dealable = r.Clock()
