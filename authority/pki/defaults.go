@@ -3,8 +3,6 @@ package pki
 import (
 	"strings"
 
-	"golang.org/x/net/idna"
-
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -18,7 +16,7 @@ func Complete(name string, t *lifecycle.ProfileTerms) {
 // NormalRules is compose.NormalRules with the A-labels that certificates contain.
 func NormalRules(rules []lifecycle.NameRule) []lifecycle.NameRule {
 	return compose.NormalRules(rules, func(label string) string {
-		if ascii, err := idna.Lookup.ToASCII(label); err == nil { // unless it has a wildcard or a variable
+		if ascii, err := hostToASCII(label); err == nil { // unless it has a wildcard or a variable
 			label = ascii
 		}
 		return strings.ToLower(label)

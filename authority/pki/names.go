@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/net/idna"
-
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -124,7 +122,7 @@ func (n *Names) repeats(dns string) bool {
 // normalDNS returns the A-label form in lower case.
 func normalDNS(s string) (string, error) {
 	host, wild := strings.CutPrefix(s, "*.")
-	ascii, err := idna.Lookup.ToASCII(host)
+	ascii, err := hostToASCII(host)
 	if err != nil {
 		return "", errors.New("no host name")
 	}

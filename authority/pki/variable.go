@@ -98,7 +98,9 @@ func (k patternKind) accepts(literal, prefix, value string) bool {
 	case k == dnsPattern, k == uriPattern && hasHost && !strings.Contains(authority, "/"), k == emailPattern && strings.Contains(prefix, "@"):
 		return strings.Trim(value, alphanumeric+"-") == ""
 	case k == subjectPattern:
-		plain := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(" -_.", r) }
+		plain := func(r rune) bool {
+			return unicode.Is(unicode15, r) && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(" -_.", r))
+		}
 		return strings.TrimFunc(value, plain) == "" && (!strings.Contains(value, ".") || !strings.Contains(literal, "."))
 	}
 	return strings.Trim(value, alphanumeric+upperCase+"-_.") == ""
