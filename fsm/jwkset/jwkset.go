@@ -120,8 +120,10 @@ func parseKey(raw json.RawMessage) (k lifecycle.IDPKey, err error) {
 		return k, fmt.Errorf("its use is %.20q", jwk.Use)
 	case !jwk.IsPublic():
 		return k, errors.New("it is not a public key")
-	case len(fits) == 0:
+	case len(fits) == 0 && members["kty"] == "RSA":
 		return k, fmt.Errorf("RSA keys must have at least %d bits", minRSABits)
+	case len(fits) == 0: // such as ML-DSA, which go-jose parses from Go 1.27 on
+		return k, jose.ErrUnsupportedKeyType
 	case jwk.Algorithm != "" && !slices.Contains(fits, jose.SignatureAlgorithm(jwk.Algorithm)):
 		return k, fmt.Errorf("this type of key does not verify %.20q", jwk.Algorithm)
 	}

@@ -55,6 +55,9 @@ func wellFormed(name string, b []byte) error {
 	if strings.Contains(syntax.Error(), "after top-level value") {
 		return &Error{Name: name, Line: lineAt(b, at), Cause: "has something after the end of the JSON value", Remedy: "one value belongs there"}
 	}
+	for at > 0 && !utf8.RuneStart(b[at]) { // Go 1.27 reports the end of the character
+		at--
+	}
 	r, _ := utf8.DecodeRune(b[at:])
 	remedy, before := "", bytes.TrimRight(b[:at], " \t\r\n")
 	switch {
