@@ -151,7 +151,7 @@ func planSharing(v *state.View, spec *SharingSpec, alg lifecycle.Algorithm, bits
 func checkChain(spki []byte, chain [][]byte) error {
 	var below *x509.Certificate
 	for i, der := range chain {
-		cert, err := x509.ParseCertificate(der)
+		cert, err := userinput.ParseCertificate(der)
 		switch {
 		case err != nil:
 			return Refuse(state.Invalid, "", "certificate %d of the chain: %v", i+1, err)

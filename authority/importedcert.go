@@ -3,7 +3,6 @@ package authority
 import (
 	"bytes"
 	"context"
-	"crypto/x509"
 	"fmt"
 
 	"github.com/chancery-project/chancery/authority/access"
@@ -40,12 +39,12 @@ func (s *Service) ImportCertificates(ctx context.Context, req Request, c *comman
 		if row == nil || !v.Issuer(c.Issuer).IsImported(row.Version) {
 			return c, nil, nil // the dry run has the error
 		}
-		ca, err := x509.ParseCertificate(row.DER)
+		ca, err := userinput.ParseCertificate(row.DER)
 		if err != nil {
 			return nil, nil, fmt.Errorf("parse the CA certificate of %s: %w", c.Issuer, err)
 		}
 		for i, der := range c.Certificates {
-			switch cert, err := x509.ParseCertificate(der); {
+			switch cert, err := userinput.ParseCertificate(der); {
 			case err != nil:
 				return nil, nil, Refuse(state.Invalid, "", "certificate %d: %v", i+1, err)
 			case !pki.SignedBy(cert, ca):
@@ -60,7 +59,7 @@ func (s *Service) ImportCertificates(ctx context.Context, req Request, c *comman
 
 // PresentImported returns an imported certificate in the form in which it is revoked or released.
 func PresentImported(v *state.View, c *state.Imported) (PresentedCertificate, error) {
-	cert, err := x509.ParseCertificate(c.DER)
+	cert, err := userinput.ParseCertificate(c.DER)
 	if err != nil {
 		return PresentedCertificate{}, fmt.Errorf("parse imported certificate %s: %w", c.ID.Serial, err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // IssuerSpec describes a new issuer.
@@ -249,7 +250,7 @@ func csrHint(v *state.View, issuer lifecycle.KeyID, i *lifecycle.Instance) strin
 // that key.
 func matchInstance(v *state.View, issuer lifecycle.KeyID, ders [][]byte) (found *lifecycle.Instance, der []byte, others []*x509.Certificate, err error) {
 	for _, d := range ders {
-		cert, err := x509.ParseCertificate(d)
+		cert, err := userinput.ParseCertificate(d)
 		if err != nil {
 			return nil, nil, nil, Refuse(state.Invalid, "openssl x509 -in FILE -noout -text", "read a certificate: %v", err)
 		}
@@ -336,7 +337,7 @@ func checkSignedBy(v *state.View, c *command.BindCACert, node lifecycle.NodeID) 
 	if err != nil {
 		return err
 	}
-	cert, err := x509.ParseCertificate(c.DER)
+	cert, err := userinput.ParseCertificate(c.DER)
 	if err != nil {
 		return Refuse(state.Invalid, "", "the CA certificate cannot be read: %v", err)
 	}
@@ -353,7 +354,7 @@ func checkSignedBy(v *state.View, c *command.BindCACert, node lifecycle.NodeID) 
 			if v.InstanceByKID(parent.KID, node) == nil {
 				continue
 			}
-			if above, err := x509.ParseCertificate(parent.DER); err == nil && cert.CheckSignatureFrom(above) == nil {
+			if above, err := userinput.ParseCertificate(parent.DER); err == nil && cert.CheckSignatureFrom(above) == nil {
 				return nil
 			}
 		}

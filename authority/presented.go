@@ -115,7 +115,7 @@ func IdentifyCertificate(v *state.View, cert *x509.Certificate) (PresentedCertif
 // signingCA returns the CA whose key signed a certificate, or nil.
 func signingCA(v *state.View, cert *x509.Certificate) (*lifecycle.CACert, error) {
 	signed := func(der []byte) bool {
-		parent, err := x509.ParseCertificate(der)
+		parent, err := userinput.ParseCertificate(der)
 		return err == nil && pki.SignedBy(cert, parent)
 	}
 	all := v.CACerts("")

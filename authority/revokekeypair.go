@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // A reportedCertificate is a certificate that a request revokes as compromised.
@@ -116,7 +117,7 @@ func isEarlierCertificate(untracked *x509.Certificate, current *lifecycle.Instan
 	if untracked == nil || current.Imported() {
 		return false
 	}
-	cert, err := x509.ParseCertificate(current.DER)
+	cert, err := userinput.ParseCertificate(current.DER)
 	return err == nil && bytes.Equal(cert.RawIssuer, untracked.RawIssuer) && bytes.Equal(cert.RawSubject, untracked.RawSubject) &&
 		slices.Equal(cert.ExtKeyUsage, untracked.ExtKeyUsage)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // CertificateSelection specifies certificates of one issuer, by serial number or in full.
@@ -145,7 +146,7 @@ func (s *Service) untrackedItem(p PresentedCertificate, spec CertRevocationSpec)
 	case p.Cert.IsCA && !spec.CA && spec.Reason != lifecycle.CACompromise:
 		return it, Refuse(state.Invalid, "chancery cert revoke --ca-cert", "%q is a CA certificate: revoking it invalidates every certificate below it", p.Cert.Subject)
 	case expired && !lifecycle.SignsForLater(p.Cert.Raw):
-		return it, Refuse(state.CertificateExpired, "", "the certificate %q expired at %s", cmp.Or(p.Cert.Subject.String(), string(p.ID.Serial)), it.NotAfter)
+		return it, Refuse(state.CertificateExpired, "", "the certificate %q expired at %s", cmp.Or(userinput.FormatName(p.Cert.Subject), string(p.ID.Serial)), it.NotAfter)
 	}
 	return it, nil
 }

@@ -14,10 +14,11 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/requesttime"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 func parse(der []byte) (*x509.Certificate, error) {
-	c, err := x509.ParseCertificate(der)
+	c, err := userinput.ParseCertificate(der)
 	if err != nil {
 		return nil, fmt.Errorf("read a certificate: %w", err)
 	}

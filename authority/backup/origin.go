@@ -10,6 +10,7 @@ import (
 	"fmt"
 
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Whoever knows the recipients can encrypt a state of his own making, with himself as an
@@ -44,7 +45,7 @@ func (n *Note) signer(at state.Position, digest [32]byte) (*x509.Certificate, er
 	if n.Signature == nil {
 		return nil, nil
 	}
-	cert, err := x509.ParseCertificate(n.Signer)
+	cert, err := userinput.ParseCertificate(n.Signer)
 	if err != nil {
 		return nil, errOrigin
 	}

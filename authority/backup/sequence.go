@@ -78,7 +78,7 @@ func readCRLNumbers(v *state.View, dir fs.FS, name string) (found []command.Lost
 // crlSigner returns the kid of the CA key that signed a CRL, or "" if the state does not have it.
 func crlSigner(v *state.View, list *x509.RevocationList) string {
 	for _, ca := range v.CACerts("") {
-		cert, err := x509.ParseCertificate(ca.DER)
+		cert, err := userinput.ParseCertificate(ca.DER)
 		if err == nil && cert.Subject.String() == list.Issuer.String() && list.CheckSignatureFrom(cert) == nil {
 			return ca.KID
 		}

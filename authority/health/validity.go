@@ -2,13 +2,13 @@ package health
 
 import (
 	"cmp"
-	"crypto/x509"
 	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/internal/calimits"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Cause is the reason why certificates stop verifying before they expire.
@@ -271,8 +271,8 @@ func (c Cluster) expiredParentCRL(ca *lifecycle.CACert, crls []*lifecycle.Parent
 			continue
 		}
 		d := &Deadline{At: row.NextUpdate, Since: min(row.ImportedAt, row.NextUpdate), Cause: CRLOverdue, CA: ca, parent: "above " + ca.Subject}
-		if parent, err := x509.ParseCertificate(row.Parent); err == nil {
-			d.parent = cmp.Or(parent.Subject.CommonName, parent.Subject.String(), d.parent)
+		if parent, err := userinput.ParseCertificate(row.Parent); err == nil {
+			d.parent = cmp.Or(parent.Subject.CommonName, userinput.FormatName(parent.Subject), d.parent)
 		}
 		first = earlier(first, d)
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -22,6 +21,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Order is a caller's request for a certificate.
@@ -132,7 +132,7 @@ func (is *Issued) withWarnings(requests ...*pki.Request) *Issued {
 	for _, r := range requests {
 		if is.draft != nil {
 			is.Warnings = append(is.Warnings, is.draft.Omitted(r)...)
-		} else if cert, err := x509.ParseCertificate(is.DER); err == nil { // it was parsed when it was drafted
+		} else if cert, err := userinput.ParseCertificate(is.DER); err == nil { // it was parsed when it was drafted
 			is.Warnings = append(is.Warnings, r.Omitted(cert)...)
 		}
 	}

@@ -1,7 +1,6 @@
 package issuing
 
 import (
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // noteLimits adds limitWarnings to a signed certificate. It also logs them, because ACME, EST and the
@@ -35,7 +35,7 @@ func (s *Service) withLimitWarnings(is *Issued) *Issued {
 	if is == nil || len(is.Chain) == 0 {
 		return is
 	}
-	cert, err := x509.ParseCertificate(is.DER)
+	cert, err := userinput.ParseCertificate(is.DER)
 	if err != nil {
 		return is // it was parsed when it was drafted
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // ownCertificate describes a certificate that the cluster issues to itself without a
@@ -145,7 +146,7 @@ func (s *Service) issueResponder(ctx context.Context, v *state.View, n *lifecycl
 
 // withCertificate returns a CA that signs with the same key under another CA certificate.
 func withCertificate(ca *pki.CA, der []byte, alg lifecycle.Algorithm) (*pki.CA, error) {
-	cert, err := x509.ParseCertificate(der)
+	cert, err := userinput.ParseCertificate(der)
 	if err != nil {
 		return nil, fmt.Errorf("read a former CA certificate: %w", err)
 	}

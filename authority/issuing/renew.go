@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Renewal is a request for the successor of a certificate. A signature with the key of
@@ -192,7 +193,7 @@ func (s *Service) checkRenewal(v *state.View, r *Renewal) (*lifecycle.Certificat
 		return nil, nil, authority.Refuse(state.CertificateRefused, "the cluster replaces them by itself, and the consumer's agent fetches the new ones",
 			"certificate %s is a test certificate, and those cannot be renewed", r.Serial)
 	}
-	cert, err := x509.ParseCertificate(der)
+	cert, err := userinput.ParseCertificate(der)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read certificate %s: %w", r.Serial, err)
 	}

@@ -2,7 +2,6 @@ package issuing
 
 import (
 	"bytes"
-	"crypto/x509"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // ResponderPath returns the CA certificates between an OCSP responder's certificate and its root.
@@ -136,7 +136,7 @@ func (s *Service) prepareResponderCA(v *state.View, row *lifecycle.CACert) (*pki
 	if err != nil {
 		return nil, err
 	}
-	cert, err := x509.ParseCertificate(row.DER)
+	cert, err := userinput.ParseCertificate(row.DER)
 	if err != nil {
 		return nil, fmt.Errorf("read the CA certificate of %s: %w", row.Issuer, err)
 	}

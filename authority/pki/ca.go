@@ -113,11 +113,7 @@ func (ca *CA) buildTrialChain(chain []*x509.Certificate) error {
 		} else {
 			copied.RawIssuer, copied.Issuer = c.RawSubject, c.Subject
 		}
-		der, err := x509.CreateCertificate(rand.Reader, &copied, above, ca.trial.key.Public(), ca.trial.key)
-		if err != nil {
-			return fmt.Errorf("prepare CA certificate %q: %w", c.Subject.CommonName, err)
-		}
-		cert, err := x509.ParseCertificate(der)
+		cert, err := CreateCertificate(&copied, above, ca.trial.key.Public(), ca.trial.key)
 		if err != nil {
 			return fmt.Errorf("prepare CA certificate %q: %w", c.Subject.CommonName, err)
 		}
@@ -287,13 +283,9 @@ func signTrialRoot(o CAOrder, alg lifecycle.Algorithm) (*x509.Certificate, error
 	}
 	t.SignatureAlgorithm = x509Algorithm(alg)
 	parent := *t
-	der, err := x509.CreateCertificate(rand.Reader, t, &parent, key, trialKey.key)
+	trial, err := CreateCertificate(t, &parent, key, trialKey.key)
 	if err != nil {
 		return nil, fmt.Errorf("%w: encode it: %w", ErrOrder, err)
-	}
-	trial, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrOrder, err)
 	}
 	return trial, nil
 }

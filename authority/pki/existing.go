@@ -12,6 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 var oidNameConstraints = asn1.ObjectIdentifier{2, 5, 29, 30}
@@ -19,7 +20,7 @@ var oidNameConstraints = asn1.ObjectIdentifier{2, 5, 29, 30}
 // ParseCA parses a CA certificate. Certificates and CRLs must identify the key that signed
 // them, so a missing SubjectKeyId is derived by method 1 of RFC 5280, section 4.2.1.2.
 func ParseCA(der []byte) (*x509.Certificate, error) {
-	cert, err := x509.ParseCertificate(der)
+	cert, err := userinput.ParseCertificate(der)
 	if err != nil {
 		return nil, fmt.Errorf("parse CA certificate: %w", err)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 var now = lifecycle.Instant(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC).UnixMilli())
@@ -109,7 +110,7 @@ func finish(t testing.TB, d *Draft, key crypto.Signer, alg lifecycle.Algorithm) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := x509.ParseCertificate(der)
+	cert, err := userinput.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // CheckImported compares a CA certificate from an external CA with the request of DraftCSR.
@@ -19,7 +20,7 @@ import (
 // allows more than the issuer's terms. notes list harmless differences. The order's serial
 // is not used.
 func CheckImported(der []byte, o CAOrder) (cert *x509.Certificate, notes []string, err error) {
-	cert, err = x509.ParseCertificate(der)
+	cert, err = userinput.ParseCertificate(der)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the CA certificate: %w", err)
 	}

@@ -42,8 +42,6 @@ func (ca *CA) repeatConstraints(t *x509.Certificate) error {
 // hasUnusualRange reports whether an outside CA has an address range that constrain cannot write again
 // with the same meaning: one with host bits, or of IPv4-mapped IPv6 addresses.
 func hasUnusualRange(c *x509.Certificate) bool {
-	return slices.ContainsFunc(slices.Concat(c.PermittedIPRanges, c.ExcludedIPRanges), func(r *net.IPNet) bool {
-		mapped := len(r.IP) == net.IPv6len && r.IP.To4() != nil
-		return mapped || !r.IP.Equal(r.IP.Mask(r.Mask))
-	})
+	hasHostBits := func(r *net.IPNet) bool { return !r.IP.Equal(r.IP.Mask(r.Mask)) }
+	return hasMappedRange(c) || slices.ContainsFunc(slices.Concat(c.PermittedIPRanges, c.ExcludedIPRanges), hasHostBits)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 const oidAnyPurpose = "2.5.29.37.0"
@@ -32,7 +33,7 @@ type Limits struct {
 
 // LimitsOf returns the limits of a CA certificate.
 func LimitsOf(c *x509.Certificate) (Limits, error) {
-	l := Limits{Subject: c.Subject.String(), PathLen: c.MaxPathLen, Names: compose.NameConstraints(c), cert: c, purposes: purposesOf(c)}
+	l := Limits{Subject: userinput.FormatName(c.Subject), PathLen: c.MaxPathLen, Names: compose.NameConstraints(c), cert: c, purposes: purposesOf(c)}
 	if !c.BasicConstraintsValid { // a root of version 1
 		l.PathLen = -1
 	}

@@ -2,21 +2,22 @@ package pki
 
 import (
 	"crypto"
-	"crypto/rand"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // signTrial makes the certificate with the throwaway key of the CA's algorithm.
 func (ca *CA) signTrial(template *x509.Certificate, subject any) (*x509.Certificate, error) {
 	template.SignatureAlgorithm = x509Algorithm(ca.alg)
-	der, err := x509.CreateCertificate(rand.Reader, template, ca.parent, subject, ca.trial.key)
+	cert, err := CreateCertificate(template, ca.parent, subject, ca.trial.key)
 	if err != nil {
 		return nil, fmt.Errorf("encode it: %w", err)
 	}
-	return x509.ParseCertificate(der)
+	return cert, nil
 }
 
 // signTrialLeaf is signTrial while a verifier has to check the result. After that, nobody
@@ -36,7 +37,7 @@ func (ca *CA) signTrialLeaf(template *x509.Certificate, subject any) (*x509.Cert
 	if err != nil {
 		return nil, fmt.Errorf("encode it: %w", err)
 	}
-	return x509.ParseCertificate(der)
+	return userinput.ParseCertificate(der)
 }
 
 var errRecorded = errors.New("nothing was signed: the bytes to be signed are recorded")

@@ -3,13 +3,13 @@ package report
 import (
 	"bytes"
 	"cmp"
-	"crypto/x509"
 	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // firstCertificateDelay is how long a new root may take to get its first certificate.
@@ -319,9 +319,9 @@ func crlExpiry(v *state.View, ca *lifecycle.CACert, row *lifecycle.ParentCRL, pa
 }
 
 func subjectOf(der []byte) string {
-	cert, err := x509.ParseCertificate(der)
+	cert, err := userinput.ParseCertificate(der)
 	if err != nil {
 		return "a CA in its chain"
 	}
-	return cert.Subject.String()
+	return userinput.FormatName(cert.Subject)
 }

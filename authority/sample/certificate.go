@@ -12,6 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Certificate is a TLS client certificate or an SSH user certificate.
@@ -32,7 +33,7 @@ func ParseCertificate(raw []byte) (*Certificate, error) {
 	if lifecycle.IsSSHCertificate(raw) {
 		return parseSSH(raw)
 	}
-	c, err := x509.ParseCertificate(raw)
+	c, err := userinput.ParseCertificate(raw)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +70,7 @@ func WhyUntestable(raw []byte) string {
 }
 
 func isOnlyForServers(der []byte) bool {
-	c, err := x509.ParseCertificate(der)
+	c, err := userinput.ParseCertificate(der)
 	if err != nil || c.IsCA || lifecycle.SignsForLater(der) {
 		return false
 	}

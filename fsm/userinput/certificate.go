@@ -40,7 +40,7 @@ func Certificates(name string, b []byte) ([]*x509.Certificate, error) {
 			ders = [][]byte{block.content()}
 		}
 		for _, der := range ders {
-			c, err := x509.ParseCertificate(der)
+			c, err := ParseCertificate(der)
 			if err != nil {
 				return nil, &Error{Name: name, Line: block.Line, Cause: "begins a certificate that cannot be read", Remedy: strings.TrimPrefix(err.Error(), "x509: ")}
 			}
@@ -109,7 +109,7 @@ func several(name string, certs []*x509.Certificate) error {
 
 // Described describes a certificate for people: its subject or first name, and its serial.
 func Described(c *x509.Certificate) string {
-	subject := c.Subject.String()
+	subject := FormatName(c.Subject)
 	for _, names := range [][]string{c.DNSNames, c.EmailAddresses} {
 		if subject == "" && len(names) > 0 {
 			subject = names[0]

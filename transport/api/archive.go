@@ -1,14 +1,13 @@
 package api
 
 import (
-	"crypto/x509"
-
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // certificateDER returns the encoding of a certificate from the state or the archive, or nil if it
@@ -77,7 +76,7 @@ func (c *call) archivedKeyWarnings(v *state.View, ca lifecycle.KeyID) []string {
 func presentArchived(row *lifecycle.Certificate, der []byte) (p authority.PresentedCertificate, err error) {
 	p = authority.PresentedCertificate{Issuer: row.Issuer, ID: lifecycle.UntrackedID{KID: row.IssuerKID, Serial: lifecycle.NewRawSerial(row.Serial[:])}}
 	if !row.SSH() {
-		p.Cert, err = x509.ParseCertificate(der)
+		p.Cert, err = userinput.ParseCertificate(der)
 		return p, err
 	}
 	key, err := ssh.ParsePublicKey(der)

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -184,7 +184,7 @@ func (c *call) showCertificate() (any, error) {
 	}
 	sum := sha256.Sum256(der)
 	w.PEM, w.FingerprintSHA256 = pemOf(der), hex.EncodeToString(sum[:])
-	if cert, err := x509.ParseCertificate(der); err == nil {
+	if cert, err := userinput.ParseCertificate(der); err == nil {
 		w.CRLURL, w.OCSPURL = first(cert.CRLDistributionPoints), first(cert.OCSPServer)
 	}
 	if ca := c.snap.CACertByKID(row.IssuerKID); ca != nil {

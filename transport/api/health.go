@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -53,7 +54,7 @@ func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 		w := wire.CAHealth{KID: ca.KID, Version: ca.Version, Holders: []wire.Holder{}, Revoked: h.DistrustedAt(ca) != 0, InUse: c.caDependents.InUse(h, ca),
 			CRL: wire.CRLHealth{SignedAt: wire.Time(l.SignedAt), NextUpdate: wire.Time(l.NextUpdate), Blocked: l.Blocked(), Overdue: l.Overdue, Expired: l.Expired, Outdated: l.Outdated, Missing: l.Missing}}
 		for _, link := range health.Chain(h.View, ca) {
-			cert, _ := x509.ParseCertificate(link.DER) // nil if it is invalid
+			cert, _ := userinput.ParseCertificate(link.DER) // nil if it is invalid
 			w.Chain = append(w.Chain, wire.ChainLink{Issuer: string(link.Issuer), KID: link.KID, Subject: link.Subject, NotAfter: wire.Time(link.NotAfter),
 				Constraints: nameConstraints(cert)})
 			if h.View.CurrentLink(link).Parent() == nil {
@@ -77,11 +78,11 @@ func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 func externalLinks(v *state.View, ca *lifecycle.CACert) (above []wire.ExternalLink) {
 	crls := v.CurrentLink(ca).ParentCRLs
 	for _, der := range state.ChainCertificates(v.CAChain(ca))[1:] {
-		cert, err := x509.ParseCertificate(der)
+		cert, err := userinput.ParseCertificate(der)
 		if err != nil {
 			break
 		}
-		w := wire.ExternalLink{Subject: cmp.Or(cert.Subject.CommonName, cert.Subject.String()), NotAfter: wire.AsTime(cert.NotAfter), Constraints: nameConstraints(cert)}
+		w := wire.ExternalLink{Subject: cmp.Or(cert.Subject.CommonName, userinput.FormatName(cert.Subject)), NotAfter: wire.AsTime(cert.NotAfter), Constraints: nameConstraints(cert)}
 		for _, row := range crls {
 			if signer, _ := lifecycle.ReadCertificate(row.Parent); bytes.Equal(signer.SPKI, cert.RawSubjectPublicKeyInfo) && bytes.Equal(signer.Subject, cert.RawSubject) {
 				w.CRLNextUpdate = wire.Time(row.NextUpdate)

@@ -2,13 +2,13 @@ package api
 
 import (
 	"cmp"
-	"crypto/x509"
 	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -30,8 +30,8 @@ func (c *call) addRoots(w *wire.Issuer, is *lifecycle.Issuer) (failed error) {
 		below, root := issuing.Path(chain)
 		if root != nil {
 			add(&w.RootsPEM, pemOf(root))
-		} else if top, err := x509.ParseCertificate(below[len(below)-1]); err == nil {
-			add(&w.RootElsewhere, top.Issuer.String())
+		} else if top, err := userinput.ParseCertificate(below[len(below)-1]); err == nil {
+			add(&w.RootElsewhere, userinput.FormatName(top.Issuer))
 		}
 	}
 	follow := func(ca *lifecycle.CACert) []state.CALink {

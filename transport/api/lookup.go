@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
 	"math"
@@ -16,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -154,7 +154,7 @@ func (m *matcher) matchIssuers(hashes map[string]bool) {
 		return
 	}
 	for _, ca := range m.snap.CACerts("") {
-		cert, err := x509.ParseCertificate(ca.DER)
+		cert, err := userinput.ParseCertificate(ca.DER)
 		if err != nil {
 			continue // it cannot issue either
 		}

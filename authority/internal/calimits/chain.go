@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // A CA is one certificate in a Chain.
@@ -72,7 +73,7 @@ func ClaimsOf(v *state.View, c *lifecycle.Certificate, der []byte) *pki.Claims {
 	if der == nil {
 		der, _ = v.CertificateDER(c.Serial) // nil after an error
 	}
-	if cert, err := x509.ParseCertificate(der); err == nil {
+	if cert, err := userinput.ParseCertificate(der); err == nil {
 		return pki.ClaimsOf(cert)
 	}
 	if p := v.Profile(c.Profile); p != nil && bytes.Equal(p.Hash, c.ProfileHash) {

@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Delegate is a node's responder key with its certificate for one issuing instance. It
@@ -26,7 +28,7 @@ type Delegate struct {
 // certificates between this one and the root, the issuing CA first. Every answer contains
 // them, because a verifier may have only the root.
 func NewDelegate(private *ecdsa.PrivateKey, certificate []byte, above ...[]byte) (*Delegate, error) {
-	cert, err := x509.ParseCertificate(certificate)
+	cert, err := userinput.ParseCertificate(certificate)
 	if err != nil {
 		return nil, fmt.Errorf("read a responder certificate: %w", err)
 	}

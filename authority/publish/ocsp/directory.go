@@ -4,11 +4,12 @@ import (
 	"crypto/sha1" //nolint:gosec // RFC 6960 names issuers by it; see Hash
 	"crypto/sha256"
 	"crypto/sha512"
-	"crypto/x509"
 	"fmt"
 
 	"golang.org/x/crypto/cryptobyte"
 	"golang.org/x/crypto/cryptobyte/asn1"
+
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Directory finds issuing instances by the hashes in CertIDs. It is immutable; a new CA
@@ -64,7 +65,7 @@ type Issuer struct {
 func NewDirectory(issuers []Issuer) (*Directory, error) {
 	d := newDirectory()
 	for _, i := range issuers {
-		ca, err := x509.ParseCertificate(i.Certificate)
+		ca, err := userinput.ParseCertificate(i.Certificate)
 		if err != nil {
 			return nil, fmt.Errorf("read the CA certificate of %s: %w", i.KID, err)
 		}

@@ -5,7 +5,6 @@ package cbom
 import (
 	"cmp"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -133,12 +133,12 @@ func (b *BOM) addCertificate(is *wire.Issuer, subject wire.IssuerInstance, text 
 	if block == nil { // not issued yet
 		return nil
 	}
-	cert, err := x509.ParseCertificate(block.Bytes)
+	cert, err := userinput.ParseCertificate(block.Bytes)
 	if err != nil {
 		return fmt.Errorf("read a CA certificate of %s: %w", is.Name, err)
 	}
 	p := &certificateProperties{
-		Subject: cert.Subject.String(), Issuer: cert.Issuer.String(), Format: "X.509",
+		Subject: userinput.FormatName(cert.Subject), Issuer: userinput.FormatName(cert.Issuer), Format: "X.509",
 		NotBefore: wire.AsTime(cert.NotBefore), NotAfter: wire.AsTime(cert.NotAfter),
 		// A cluster accepts only classical signatures on CA certificates.
 		SignatureAlgorithmRef: b.addSignatureAlgorithm(cert.SignatureAlgorithm.String(), algorithmProperties{}),

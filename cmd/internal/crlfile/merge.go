@@ -141,7 +141,7 @@ func (m *merger) parse(installed [][]byte, responses []*Response) error {
 			}
 		}
 		for _, s := range r.Signers {
-			cert, err := x509.ParseCertificate(s.Certificate)
+			cert, err := userinput.ParseCertificate(s.Certificate)
 			if err != nil {
 				m.warnf("%s: ignored a CA certificate: %v", r.Source, err)
 				continue

@@ -152,7 +152,7 @@ func (k *Kit) Public() *Public {
 // Check validates a Public that was read from a file.
 func (p *Public) Check(now time.Time) error {
 	if p.Root != nil {
-		root, err := x509.ParseCertificate(p.Root)
+		root, err := userinput.ParseCertificate(p.Root)
 		if err != nil {
 			return fmt.Errorf("root: %w", err)
 		}

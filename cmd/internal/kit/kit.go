@@ -150,7 +150,7 @@ func (k *Kit) parseKeys() (err error) {
 		return errors.New("the backup key is invalid") // the parser's error could quote it
 	}
 	if k.Root != nil {
-		k.root, err = x509.ParseCertificate(k.Root)
+		k.root, err = userinput.ParseCertificate(k.Root)
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -296,7 +297,7 @@ func (p *Plan) Execute(ctx context.Context, pin PINFunc) (*Response, error) {
 // signedByRoot parses a certificate if the kit's root has signed it, and otherwise returns nil. It
 // excludes the root's own certificates, or a request could make the root revoke itself.
 func (k *Kit) signedByRoot(der []byte) *x509.Certificate {
-	c, err := x509.ParseCertificate(der)
+	c, err := userinput.ParseCertificate(der)
 	if err != nil || k.root == nil || c.CheckSignatureFrom(k.root) != nil || keyfile.SameKey(c.PublicKey, k.root.PublicKey) {
 		return nil
 	}

@@ -84,7 +84,7 @@ func (p *Plan) planRoot(o RunOptions) error {
 			return fmt.Errorf("the root expired at %s: add --extend-root DURATION, or create a new kit", p.root.NotAfter.Format(time.RFC3339))
 		}
 		start := r.CreatedAt.Add(-crlBackdate).UTC().Truncate(time.Second)
-		p.CRL = &PlannedCRL{Root: root.Subject.String(), Number: p.next.CRLNumber + 1, ThisUpdate: start, NextUpdate: start.Add(o.CRLValidity)}
+		p.CRL = &PlannedCRL{Root: userinput.FormatName(root.Subject), Number: p.next.CRLNumber + 1, ThisUpdate: start, NextUpdate: start.Add(o.CRLValidity)}
 	}
 	if err := p.planRevocations(o.Revoke); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (p *Plan) catchUp() error {
 			outdated = outdated || added
 		}
 		if pki.CheckResignedRoot(ca.Root, p.root.Raw, lifecycle.Instant(p.request.CreatedAt.UnixMilli())) == nil {
-			root, err := x509.ParseCertificate(ca.Root)
+			root, err := userinput.ParseCertificate(ca.Root)
 			if err != nil {
 				return err
 			}
@@ -261,7 +261,7 @@ func (p *Plan) planCertificate(ca wire.ExternalCA) error {
 	if len(urls) > 0 {
 		t.ExtraExtensions = append(t.ExtraExtensions, pki.CRLPoint(urls))
 	}
-	p.Certificates = append(p.Certificates, PlannedCA{Issuer: ca.Issuer, Version: ca.Version, KID: kid, Subject: asked.Subject.String(), PathLen: t.MaxPathLen,
+	p.Certificates = append(p.Certificates, PlannedCA{Issuer: ca.Issuer, Version: ca.Version, KID: kid, Subject: userinput.FormatName(asked.Subject), PathLen: t.MaxPathLen,
 		Names: compose.NameConstraints(t), NotAfter: t.NotAfter, CRLURLs: urls, ExtendedUsage: scope.ExtendedUsage, Review: p.review(ca, t, scope, urls), template: t})
 	return nil
 }
@@ -284,7 +284,7 @@ func parseCSR(text string) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	return createCertificate(&x509.Certificate{RawSubject: csr.RawSubject, ExtraExtensions: csr.Extensions}, new(x509.Certificate), csr.PublicKey, throwaway)
+	return pki.CreateCertificate(&x509.Certificate{RawSubject: csr.RawSubject, ExtraExtensions: csr.Extensions}, new(x509.Certificate), csr.PublicKey, throwaway)
 }
 
 func (p *Plan) sign(ctx context.Context, pin PINFunc, out *Response) (err error) {
@@ -305,7 +305,7 @@ func (p *Plan) sign(ctx context.Context, pin PINFunc, out *Response) (err error)
 		}
 	}
 	for _, ca := range p.Certificates {
-		c, err := createCertificate(ca.template, p.kit.root, ca.template.PublicKey, key)
+		c, err := pki.CreateCertificate(ca.template, p.kit.root, ca.template.PublicKey, key)
 		if err == nil {
 			_, err = p.next.addCertificate(ca.Issuer, c)
 		}

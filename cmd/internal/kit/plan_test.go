@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -54,7 +55,7 @@ func newCluster(k *Kit) *testCluster {
 func (c *testCluster) setCSR(key crypto.Signer, modify func(*x509.Certificate)) {
 	t := &x509.Certificate{Subject: pkix.Name{CommonName: "tls"}, IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, PermittedDNSDomains: []string{"example.com"}}
 	modify(t)
-	cert := must(createCertificate(t, t, key.Public(), key))
+	cert := must(pki.CreateCertificate(t, t, key.Public(), key))
 	csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: cert.RawSubject, ExtraExtensions: cert.Extensions}, key))
 	c.CSRs[c.CAs[0].KID] = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))
 }

@@ -1,12 +1,12 @@
 package kit
 
 import (
-	"crypto/x509"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -14,7 +14,7 @@ import (
 func (p *Public) Record() (lifecycle.Kit, error) {
 	k := lifecycle.Kit{RecoveryKeySHA256: p.RecoveryKeySHA256(), BackupRecipient: p.BackupRecipient, EscrowKeySHA256: sha256Hex(p.EscrowKey)}
 	if p.Root != nil {
-		root, err := x509.ParseCertificate(p.Root)
+		root, err := userinput.ParseCertificate(p.Root)
 		if err != nil {
 			return k, fmt.Errorf("root: %w", err)
 		}

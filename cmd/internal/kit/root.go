@@ -19,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 const (
@@ -50,7 +51,7 @@ func GenerateRoot(name string, permitDNS []string, now time.Time, validity time.
 		KeyUsage: caUsage, IsCA: true, BasicConstraintsValid: true, MaxPathLen: rootPathLen,
 		PermittedDNSDomains: permitDNS, PermittedDNSDomainsCritical: true,
 	}
-	cert, err := createCertificate(template, template, key.Public(), key)
+	cert, err := pki.CreateCertificate(template, template, key.Public(), key)
 	return &Root{Certificate: cert, Key: key}, err
 }
 
@@ -61,15 +62,7 @@ func resignRoot(root *x509.Certificate, key crypto.Signer, notAfter time.Time) (
 	if pki.PinsIssuer(root) {
 		t.SerialNumber = root.SerialNumber
 	}
-	return createCertificate(t, t, root.PublicKey, key)
-}
-
-func createCertificate(template, parent *x509.Certificate, public crypto.PublicKey, key crypto.Signer) (*x509.Certificate, error) {
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, public, key)
-	if err != nil {
-		return nil, err
-	}
-	return x509.ParseCertificate(der)
+	return pki.CreateCertificate(t, t, root.PublicKey, key)
 }
 
 func (k *Kit) setRoot(r *Root, permitDNS []string) (err error) {
@@ -159,7 +152,7 @@ func (r *record) addCertificate(issuer string, c *x509.Certificate) (added bool,
 	if err != nil {
 		return false, err
 	}
-	r.Certificates = append(r.Certificates, Certificate{serial, issuer, c.Subject.String(), kid, c.NotAfter})
+	r.Certificates = append(r.Certificates, Certificate{serial, issuer, userinput.FormatName(c.Subject), kid, c.NotAfter})
 	r.LastSigned[issuer] = c.Raw
 	return true, nil
 }

@@ -3,7 +3,6 @@ package vault
 import (
 	"bytes"
 	"cmp"
-	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/base64"
@@ -22,6 +21,7 @@ import (
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -268,7 +268,7 @@ func (c *call) isStored(serial, certificate string) bool {
 // serialOf leaves it to the API to reject an invalid certificate.
 func serialOf(certificate string) string {
 	if block, _ := pem.Decode([]byte(certificate)); block != nil {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+		if cert, err := userinput.ParseCertificate(block.Bytes); err == nil {
 			return cert.SerialNumber.Text(16)
 		}
 	}

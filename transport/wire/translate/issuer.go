@@ -59,7 +59,7 @@ func (b *builder) importCA(c *command.CreateIssuer, in *wire.CreateIssuer, plan 
 	if b.require(plan.Imported != nil && len(chain) > 0 && len(ordered) == len(chain) && bytes.Equal(ordered[0], chain[0]) && containsAll(chain, ordered)); b.err != nil {
 		return
 	}
-	cert, err := x509.ParseCertificate(chain[0])
+	cert, err := userinput.ParseCertificate(chain[0])
 	if b.fail(err); err != nil {
 		return
 	}
@@ -105,7 +105,7 @@ func (b *builder) importCACert() command.Body {
 		given = append(given, c.Raw)
 	}
 	if len(certs) == 1 && len(plan.Above) == 1 { // a parent that the cluster has imported
-		parent, err := x509.ParseCertificate(plan.Above[0])
+		parent, err := userinput.ParseCertificate(plan.Above[0])
 		b.require(err == nil && certs[0].CheckSignatureFrom(parent) == nil)
 	} else {
 		b.require(len(plan.Above) == len(certs)-1 && containsAll(given, plan.Above))

@@ -163,7 +163,7 @@ func (d *delivery) check() string {
 		return ""
 	}
 	var err error
-	if d.root, err = x509.ParseCertificate(r.Root); err != nil {
+	if d.root, err = userinput.ParseCertificate(r.Root); err != nil {
 		return "has an invalid root certificate"
 	}
 	if crl, err := x509.ParseRevocationList(r.CRL); err != nil || crl.Number == nil || crl.CheckSignatureFrom(d.root) != nil {
@@ -176,7 +176,7 @@ func (d *delivery) check() string {
 }
 
 func (d *delivery) isUnderRoot(der []byte) bool {
-	c, err := x509.ParseCertificate(der)
+	c, err := userinput.ParseCertificate(der)
 	return err == nil && c.CheckSignatureFrom(d.root) == nil
 }
 
@@ -211,8 +211,8 @@ func (d *delivery) sendCertificate(ca kit.SignedCA) (itemStatus, error) {
 		return failed, fmt.Errorf("it would move %s to another root: if you are replacing the kit, add --move %[1]s", ca.Issuer)
 	}
 	have := &d.needs.CAs[i]
-	if current, err := x509.ParseCertificate(have.Certificate); err == nil {
-		if signed, err := x509.ParseCertificate(ca.DER); err == nil && !supersedes(signed, current) {
+	if current, err := userinput.ParseCertificate(have.Certificate); err == nil {
+		if signed, err := userinput.ParseCertificate(ca.DER); err == nil && !supersedes(signed, current) {
 			return unchanged, nil
 		}
 	}
@@ -244,7 +244,7 @@ func supersedes(signed, current *x509.Certificate) bool {
 // sendExtendedRoot gives a re-signed root to the CAs that had an older one before this delivery.
 func (d *delivery) sendExtendedRoot(before []wire.ExternalCA) {
 	for i, ca := range before {
-		root, err := x509.ParseCertificate(ca.Root)
+		root, err := userinput.ParseCertificate(ca.Root)
 		if err != nil || !d.root.NotAfter.After(root.NotAfter) || !d.isUnderRoot(ca.Certificate) || ca.Revocation != nil {
 			continue
 		}

@@ -215,7 +215,7 @@ func readRootCRL(s *cmdutil.Session, root *x509.Certificate) (*x509.RevocationLi
 	if err != nil {
 		return nil, err
 	}
-	refusal := &userinput.Error{Name: name, Cause: "contains no version 2 CRL that " + root.Subject.String() + " has signed"}
+	refusal := &userinput.Error{Name: name, Cause: "contains no version 2 CRL that " + userinput.FormatName(root.Subject) + " has signed"}
 	for _, der := range ders {
 		switch crl, err := userinput.ParseCRL(der); {
 		case errors.Is(err, userinput.ErrCRLVersion1):

@@ -76,7 +76,7 @@ func openCRLFiles(s *cmdutil.Session, f *client.Follower, files *installer) (*cr
 		}
 	}
 	for _, signer := range c.updater.Downloader.Cache.Signers() {
-		if cert, err := x509.ParseCertificate(signer.Certificate); err == nil && !slices.ContainsFunc(c.cachedSigners, cert.Equal) {
+		if cert, err := userinput.ParseCertificate(signer.Certificate); err == nil && !slices.ContainsFunc(c.cachedSigners, cert.Equal) {
 			c.cachedSigners = append(c.cachedSigners, cert)
 		}
 	}
@@ -188,7 +188,7 @@ func (c *crlFiles) describe(roots []*x509.Certificate, responses []*crlfile.Resp
 	signers, unneeded := slices.Concat(roots, c.cachedSigners), map[string]bool{}
 	for _, r := range responses {
 		for _, s := range r.Signers {
-			cert, err := x509.ParseCertificate(s.Certificate)
+			cert, err := userinput.ParseCertificate(s.Certificate)
 			if err != nil {
 				continue
 			}
