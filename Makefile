@@ -12,6 +12,10 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
 GOLANGCI_LINT := v2.12.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 
+# Packages are built with a newer Go than go.mod requires. These targets are about what they contain.
+upgrade vuln drill: export GOTOOLCHAIN = $(shell cat scripts/package/toolchain)
+WITH_MODULE_GO := $(CURDIR)/scripts/test/with-module-go
+
 # `make lint` ignores code that this commit already had.
 LINTBASE ?= 2726e297
 # The last release, for `make compat`, `make bench-release` and `make helm-upgrade-test`.
@@ -128,7 +132,7 @@ extended: ## tests with the build tag extended: faults, model checker, browser, 
 
 .PHONY: lint
 lint: ## golangci-lint (pinned) and two style rules on the code written since LINTBASE
-	@scripts/test/lint-go $(GOLANGCI_LINT) $(LINTBASE)
+	@$(WITH_MODULE_GO) scripts/test/lint-go $(GOLANGCI_LINT) $(LINTBASE)
 
 .PHONY: check
 check: fmt vet staticcheck scripts ## gofmt, go vet, staticcheck (pinned), shell scripts
@@ -148,9 +152,9 @@ vet: # go vet over all packages, and over those that the laboratory builds other
 
 .PHONY: staticcheck
 staticcheck: # go keeps the compiled linter in its cache
-	go run $(STATICCHECK) -tags extended ./...
-	cd integration/zlint && go run $(STATICCHECK) ./...
-	cd integration/oidc && go run $(STATICCHECK) ./...
+	$(WITH_MODULE_GO) go run $(STATICCHECK) -tags extended ./...
+	cd integration/zlint && $(WITH_MODULE_GO) go run $(STATICCHECK) ./...
+	cd integration/oidc && $(WITH_MODULE_GO) go run $(STATICCHECK) ./...
 
 .PHONY: scripts
 scripts: # syntax and lint of shell scripts and Vagrantfile
@@ -216,7 +220,7 @@ upgrade: deps ## upgrade and downgrade each release under load and kills, then r
 
 # Prefix for a command whose processes share a wall clock that can be moved.
 MOVABLE_CLOCK = clock=$$(mktemp) && trap 'rm -f "$$clock"' EXIT && head -c 8 /dev/zero > "$$clock" && \
-  WALL_CLOCK=$$clock GOFLAGS="$$(go env GOFLAGS) -overlay=$$(scripts/test/clock-overlay)"
+  WALL_CLOCK=$$clock scripts/test/clock-overlay
 
 AGEING ?= Ageing|MonthOff|Archive|AdoptIntoLargeState|RestoreLargeState
 
@@ -443,7 +447,7 @@ package-test: deps-machines ## install, upgrade and remove the Debian package, a
 .PHONY: drill
 drill: deps-machines ## follow the installation guide and every disaster runbook on systemd machines (root)
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
-	  DIST=$$dir DPKG_DEB_COMPRESSOR_TYPE=none GOFLAGS="$$(go env GOFLAGS) -overlay=$$(scripts/test/clock-overlay)" scripts/package-debian && \
+	  DIST=$$dir DPKG_DEB_COMPRESSOR_TYPE=none scripts/test/clock-overlay scripts/package-debian && \
 	  scripts/test/package-test "$$dir"/chancery_*.deb TestDrill TestGuidesInstalled TestKit TestMigration
 
 .PHONY: deps-machines
@@ -458,7 +462,7 @@ issuer-test: export CGO_ENABLED = 0
 issuer-test: export GOFLAGS += -trimpath
 issuer-test: ## vet, lint and unit tests of the issuer for cert-manager
 	go -C cmd/chancery-issuer vet ./...
-	@scripts/test/lint-go $(GOLANGCI_LINT) $(LINTBASE) cmd/chancery-issuer
+	@$(WITH_MODULE_GO) scripts/test/lint-go $(GOLANGCI_LINT) $(LINTBASE) cmd/chancery-issuer
 	go -C cmd/chancery-issuer test -vet=off -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./...
 
 .PHONY: issuer-pods

@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"debug/buildinfo"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -48,9 +50,10 @@ func TestUpgrade(t *testing.T) {
 func upgradeFrom(t *testing.T, r release) *lab {
 	random := seeded(t)
 	old := releaseBinary(t, r.commit)
+	t.Logf("the release is built with %s, and the new version with %s", goVersionOf(t, old), goVersionOf(t, binary(t)))
 	c := startClusterOf(t, 3, old)
 	w := startWorkload(c, random)
-	for _, to := range []struct{ version, program string }{{"the new version", binary(t)}, {"the release again", old}, {"the new version for good", binary(t)}} {
+	for round, to := range []struct{ version, program string }{{"the new version", binary(t)}, {"the release again", old}, {"the new version for good", binary(t)}} {
 		for _, n := range c.nodes {
 			settleFor(random, 3*time.Second)
 			if random.IntN(3) == 0 {
@@ -67,6 +70,7 @@ func upgradeFrom(t *testing.T, r release) *lab {
 				leader.start(t)
 				c.waitReady(leader, "?for=sign")
 			}
+			createKeyWithRecentUnicode(t, c, fmt.Sprintf("unicode-%d-%s", round, n.name))
 			signed := w.signatures()
 			eventually(t, 20*time.Second, "signatures beside "+n.name+" with "+to.version, func() string {
 				if w.signatures() < signed+30 {
@@ -225,4 +229,23 @@ func releaseBinary(t *testing.T, release string) string {
 		t.Fatalf("build %s: %v\n%s(a shallow clone lacks it: git fetch --unshallow)", release, err, strings.TrimSpace(string(out)))
 	}
 	return program
+}
+
+// createKeyWithRecentUnicode logs text that Go 1.26 and 1.27 quote differently. A node that encodes the
+// event in another way than the majority stops.
+func createKeyWithRecentUnicode(t *testing.T, c *lab, name string) {
+	t.Helper()
+	key := wire.CreateKey{Name: name, Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Owner: "lab@example.com", BusinessReason: "\"Unicode 16\" \U0001fae9"}
+	if _, err := c.admin.CreateKey(ctx(t), key); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func goVersionOf(t *testing.T, program string) string {
+	t.Helper()
+	info, err := buildinfo.ReadFile(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return info.GoVersion
 }

@@ -149,6 +149,7 @@ SEEDS ?= 2000
 good:
 	test "$(SEEDS)$$RAPID_SEED$$CHANCERY_TEST_NO_SSH" = 2000
 	test "$(OPTIMIZED)" = 1
+	test "$(GOTOOLCHAIN)" = ` + strings.TrimSpace(readText(t, "package/toolchain")) + `
 bad:
 	test -e bin/fixed || { mkdir -p testdata/fuzz; touch testdata/fuzz/input; false; }
 unsupported:

@@ -16,11 +16,11 @@ var exempt = regexp.MustCompile(`^(\.|package ` + regexp.QuoteMeta(module) + `)/
 func compareAPI(ctx context.Context, w workspace) (outcome, error) {
 	before, after := w.path("release.api"), w.path("new.api")
 	for dir, file := range map[string]string{w.path("release"): before, ".": after} {
-		if _, err := output(ctx, dir, "go", "run", apidiff, "-m", "-w", file, module); err != nil {
+		if _, err := moduleGo(ctx, dir, "run", apidiff, "-m", "-w", file, module); err != nil {
 			return outcome{}, err
 		}
 	}
-	report, err := output(ctx, ".", "go", "run", apidiff, "-m", "-incompatible", before, after)
+	report, err := moduleGo(ctx, ".", "run", apidiff, "-m", "-incompatible", before, after)
 	return outcome{differences: apiDifferences(report), complete: err == nil}, err
 }
 

@@ -63,7 +63,7 @@ func buildHarness(ctx context.Context, w workspace) (*harness, error) {
 	if err := os.WriteFile(filepath.Join(dir, "overlay_test.go"), append(overlay, constants...), 0o600); err != nil {
 		return nil, err
 	}
-	if _, err := output(ctx, dir, "go", "test", "-c", "-vet=off", "-tags=extended,devices", "-o", w.path("harness")); err != nil {
+	if _, err := moduleGo(ctx, dir, "test", "-c", "-vet=off", "-tags=extended,devices", "-o", w.path("harness")); err != nil {
 		return nil, err
 	}
 	if _, err := output(ctx, ".", "go", "build", "-ldflags=-X main.version="+newVersion, "-o", w.path("chancery"), "./cmd/chancery"); err != nil {

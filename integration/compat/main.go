@@ -155,6 +155,15 @@ func (w workspace) extract(ctx context.Context, commit string) error {
 	return err
 }
 
+// moduleGo runs the go command that the release was built with, whichever toolchain builds this checkout.
+func moduleGo(ctx context.Context, dir string, args ...string) (string, error) {
+	wrapper, err := filepath.Abs("scripts/test/with-module-go")
+	if err != nil {
+		return "", err
+	}
+	return output(ctx, dir, wrapper, append([]string{"go"}, args...)...)
+}
+
 // output runs a program in dir and returns its standard output, even if it fails.
 func output(ctx context.Context, dir, program string, args ...string) (string, error) {
 	var stderr strings.Builder
