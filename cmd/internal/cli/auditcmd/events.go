@@ -42,11 +42,7 @@ func runEvents(s *cmdutil.Session) error {
 	if s.Bool("follow") {
 		return followEvents(s, filter)
 	}
-	l, err := cmdutil.ListAll(s, cmdutil.WithArg((*client.Client).Events, s.String("from")), filter...)
-	if err != nil {
-		return err
-	}
-	return s.PrintPage(output.EventsView(l, l.Items), l.Next)
+	return cmdutil.PrintList(s, cmdutil.WithArg((*client.Client).Events, s.String("from")), output.EventListView, filter...)
 }
 
 func followEvents(s *cmdutil.Session, filter []client.Option) error {

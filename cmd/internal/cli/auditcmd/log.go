@@ -32,10 +32,6 @@ func NewCmdLog() *cmdutil.Command {
 	}
 }
 
-func fetchLog(s *cmdutil.Session, from uint64) (wire.List[wire.LogEntry], error) {
-	return cmdutil.ListAll(s, (*client.Client).Log, client.Query(wire.QueryFrom, fmt.Sprint(from)))
-}
-
 // An eventFunc receives the events of a log in order. An error ends the read.
 type eventFunc func(*wire.LogEntry) error
 
@@ -68,6 +64,7 @@ func readPages(s *cmdutil.Session, page wire.List[wire.LogEntry], next uint64, e
 		if page.Next == "" {
 			break
 		}
+		s.RestartTimeout()
 		if page, err = cmdutil.Call(s, (*client.Client).Log, client.Page(wire.MaxListLimit, string(page.Next))); err != nil {
 			return nil, err
 		}

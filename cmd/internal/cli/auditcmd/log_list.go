@@ -60,15 +60,14 @@ func (f logFilter) matches(e *wire.Event) bool {
 		e.At >= f.since && (f.until == 0 || e.At < f.until)
 }
 
-// searchLog filters in the client, so it also works with nodes of older releases. Matches may
-// be rare, so it reads full pages whatever --limit is.
-func searchLog(s *cmdutil.Session, f logFilter) (wire.List[wire.LogEntry], error) {
-	limit := s.Int("limit")
-	if f == (logFilter{}) || limit < 0 { // fetchLog rejects a negative limit
-		return fetchLog(s, s.Uint64("from"))
-	}
-	found := wire.List[wire.LogEntry]{Items: []wire.LogEntry{}}
+// searchLog passes the matching events to each. It filters in the client, so it also works with nodes
+// of older releases. Matches may be rare, so it reads full pages whatever --limit is.
+func searchLog(s *cmdutil.Session, f logFilter, each func([]wire.LogEntry) error) (found wire.List[wire.LogEntry], _ error) {
+	limit, count := s.Int("limit"), 0
 	query := []client.Option{client.Query(wire.QueryFrom, fmt.Sprint(s.Uint64("from")))}
+	if f == (logFilter{}) || limit < 0 { // ReadList rejects a negative limit
+		return cmdutil.ReadList(s, (*client.Client).Log, each, query...)
+	}
 	if f.since != 0 { // spares the node the older archive files; older releases ignore it
 		query = append(query, client.Query(wire.QuerySince, f.since.String()))
 	}
@@ -78,16 +77,21 @@ func searchLog(s *cmdutil.Session, f logFilter) (wire.List[wire.LogEntry], error
 			return found, err
 		}
 		found.Position, found.AsOf = page.Position, page.AsOf
+		var matches []wire.LogEntry
 		for _, e := range page.Items {
-			if limit > 0 && len(found.Items) == limit {
+			if limit > 0 && count == limit {
 				found.Next = wire.Text(fmt.Sprint(e.Number)) // the log's cursor is an event number
-				return found, nil
+				break
 			}
 			if f.matches(&e.Event) {
-				found.Items = append(found.Items, e)
+				matches = append(matches, e)
+				count++
 			}
 		}
-		if cursor = string(page.Next); cursor == "" {
+		if err := each(matches); err != nil {
+			return found, err
+		}
+		if cursor = string(page.Next); cursor == "" || found.Next != "" {
 			return found, nil
 		}
 	}
@@ -98,14 +102,20 @@ func runLogList(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	l, err := searchLog(s, filter)
+	printer := cmdutil.NewListPrinter(s, func(l wire.List[wire.LogEntry]) output.View { return logView(s, l) })
+	defer printer.Close()
+	l, err := searchLog(s, filter, printer.Add)
 	if err != nil {
 		return err
 	}
-	if len(l.Items) == 0 {
+	if printer.IsEmpty() {
 		l.Warnings = unknownNames(s, filter)
 		s.Warn(l.Warnings)
 	}
+	return printer.Print(l)
+}
+
+func logView(s *cmdutil.Session, l wire.List[wire.LogEntry]) output.View {
 	v := output.View{
 		Value:   l,
 		Columns: 7,
@@ -125,7 +135,7 @@ func runLogList(s *cmdutil.Session) error {
 		v.AddRow(number, number, output.Time(e.At), e.Kind, subject, e.Actor, change, reason,
 			output.ShortID(string(e.KID)), string(e.RequestID), e.Detail)
 	}
-	return s.PrintPage(v, l.Next)
+	return v
 }
 
 // unknownNames returns a warning for each name in f that does not exist.

@@ -53,11 +53,7 @@ func runReportInventory(s *cmdutil.Session) error {
 	if s.Format == formatCycloneDX {
 		return printCBOM(s)
 	}
-	l, err := cmdutil.ListAll(s, (*client.Client).Inventory)
-	if err != nil {
-		return err
-	}
-	return s.PrintPage(inventoryView(l), l.Next)
+	return cmdutil.PrintList(s, (*client.Client).Inventory, inventoryView)
 }
 
 func inventoryView(l wire.List[wire.InventoryItem]) output.View {

@@ -23,7 +23,7 @@ func printCBOM(s *cmdutil.Session) error {
 	bom := cbom.New(time.Now())
 	for _, summary := range keys.Items {
 		// The default timeout applies to each key, because a cluster may have thousands.
-		s.SetTimeout(s.Timeout)
+		s.RestartTimeout()
 		k, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Key, summary.Name))
 		if err != nil {
 			return err

@@ -39,17 +39,29 @@ func runReportRenewals(s *cmdutil.Session) error {
 		return err
 	}
 	until = cmp.Or(until, wire.AsTime(time.Now().Add(defaultRenewalSpan)))
-	l, err := cmdutil.ListAll(s, (*client.Client).Renewals, client.Query(wire.QueryExpires, until.String()), client.Query(wire.QueryState, wire.CertificateCurrent))
+	filters := []client.Option{client.Query(wire.QueryExpires, until.String()), client.Query(wire.QueryState, wire.CertificateCurrent)}
+	var l wire.List[wire.DueRenewal]
+	if s.IsText() { // it sorts the rows, so it needs them all
+		l, err = cmdutil.ListAll(s, (*client.Client).Renewals, filters...)
+	} else {
+		err = cmdutil.PrintList(s, (*client.Client).Renewals, func(page wire.List[wire.DueRenewal]) output.View { return renewalsView(page, false) }, filters...)
+	}
 	olderNode := wire.CodeOf(err) == wire.Invalid // it does not know the parameter state
 	if olderNode {
 		l, err = renewalsOfOlderNode(s, until)
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
-	}
-	if s.IsText() {
+	case s.IsText():
 		return s.Print(renewalsForPeople(s, l))
+	case olderNode:
+		return s.Print(renewalsView(l, true))
 	}
+	return nil
+}
+
+func renewalsView(l wire.List[wire.DueRenewal], olderNode bool) output.View {
 	v := output.View{Value: l, Columns: 5, Header: []string{"DUE", "KIND", "NAME", "OWNER", "ACTION", "ID", "LATE"}}
 	for _, r := range l.Items {
 		late := "no"
@@ -60,7 +72,7 @@ func runReportRenewals(s *cmdutil.Session) error {
 		}
 		v.AddRow(r.Name, output.Time(r.Due), r.Kind, r.Name, output.OrDash(r.Owner), r.Action, output.OrDash(string(r.ID)), late)
 	}
-	return s.Print(v)
+	return v
 }
 
 // renewalsForPeople puts the late rows first.

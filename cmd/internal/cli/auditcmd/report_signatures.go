@@ -42,17 +42,31 @@ func reportSignatures(s *cmdutil.Session) error {
 		return err
 	}
 	r, err := c.Signatures(s.Ctx, s.Arg(0), append(filters, client.Page(s.Int("limit"), s.String("cursor")))...)
-	for s.Bool("all") && err == nil && r.Next != "" {
-		var more *wire.SignatureReport
-		if more, err = c.Signatures(s.Ctx, s.Arg(0), append(filters, client.Page(s.Int("limit"), string(r.Next)))...); err == nil {
-			r.Items, r.Next = append(r.Items, more.Items...), more.Next
-			addSilent(r, more)
-		}
-	}
 	if err != nil {
 		return err
 	}
-	if err := s.PrintPage(signaturesView(r, s.Format), r.Next); err != nil {
+	var shown wire.SignatureReport // has the totals and the open uses only for the last page
+	printer := cmdutil.NewListPrinter(s, func(l wire.List[wire.SignatureUse]) output.View {
+		if l.Items != nil {
+			shown.Items = l.Items
+		}
+		return signaturesView(&shown, s.Format)
+	})
+	defer printer.Close()
+	for page := r; ; {
+		if err := printer.Add(page.Items); err != nil {
+			return err
+		}
+		if r.Next = page.Next; r.Next == "" || !s.Bool("all") {
+			break
+		}
+		if page, err = c.Signatures(s.Ctx, s.Arg(0), append(filters, client.Page(s.Int("limit"), string(r.Next)))...); err != nil {
+			return err
+		}
+		addSilent(r, page)
+	}
+	shown = *r
+	if err := printer.Print(wire.List[wire.SignatureUse]{Next: r.Next}); err != nil {
 		return err
 	}
 	completeness(s, r)

@@ -146,12 +146,8 @@ func listCerts(s *cmdutil.Session) error {
 			return !isClusterCert(&c)
 		})
 	}
-	l, err := cmdutil.ListAll(s, list, filters...)
-	if err != nil {
-		return err
-	}
-	err = showCertificates(s, l)
-	if hidden > 0 {
+	err = cmdutil.PrintList(s, list, func(l wire.List[wire.Certificate]) output.View { return certificatesView(s, l) }, filters...)
+	if err == nil && hidden > 0 {
 		s.Notef("not shown: %d of the cluster's own CA, OCSP responder and node certificates; to list them, add -o wide", hidden)
 	}
 	return err
@@ -162,12 +158,12 @@ func isClusterCert(c *wire.Certificate) bool {
 	return c.Profile == lifecycle.ProfileCA || c.Profile == lifecycle.ProfileOCSP || lifecycle.IsNodeTLS(c.Profile, c.Requester)
 }
 
-func showCertificates(s *cmdutil.Session, l wire.List[wire.Certificate]) error {
+func certificatesView(s *cmdutil.Session, l wire.List[wire.Certificate]) output.View {
 	v := output.View{Value: l, Columns: 6, Header: []string{"SERIAL", "NAMES", "STATUS", "UNTIL", "ISSUER", "REQUESTER", "PROFILE", "NODE", "PERSON"}}
 	for _, c := range l.Items {
 		v.AddRow(c.Serial, c.Serial, s.NamesCell(&c), c.Deadline.Status(c.Status), output.Time(c.End()), c.Issuer, c.Requester, c.Profile, c.IssuerNode, output.OrDash(string(c.PersonID)))
 	}
-	return s.PrintPage(v, l.Next)
+	return v
 }
 
 func certNames(c *wire.Certificate) string { return strings.Join(cmdutil.AllNames(c), " ") }

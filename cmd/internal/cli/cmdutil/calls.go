@@ -36,8 +36,24 @@ func Call[T any](s *Session, do Request[T], o ...client.Option) (answer T, err e
 	return do(c, s.Ctx, o...)
 }
 
-// ListAll reads one page if --limit or --cursor is given, otherwise the whole list.
-func ListAll[T any](s *Session, list Request[wire.List[T]], filters ...client.Option) (all wire.List[T], err error) {
+// ListAll reads one page if --limit or --cursor is given, otherwise the whole list. It holds every
+// item in memory, so a list that grows with the cluster's history needs PrintList.
+func ListAll[T any](s *Session, list Request[wire.List[T]], filters ...client.Option) (wire.List[T], error) {
+	var items []T
+	all, err := ReadList(s, list, func(page []T) error {
+		if items == nil {
+			items = page // which may be empty, but not nil
+		} else {
+			items = append(items, page...)
+		}
+		return nil
+	}, filters...)
+	all.Items = items
+	return all, err
+}
+
+// ReadList is like ListAll, but passes the items of each page to each, and returns only the other fields.
+func ReadList[T any](s *Session, list Request[wire.List[T]], each func([]T) error, filters ...client.Option) (all wire.List[T], err error) {
 	limit, cursor := s.Int("limit"), s.String("cursor")
 	if limit < 0 {
 		return all, Usagef("--limit %d is negative", limit)
@@ -48,7 +64,12 @@ func ListAll[T any](s *Session, list Request[wire.List[T]], filters ...client.Op
 	}
 	defer func() { s.Warn(all.Warnings) }()
 	page := func(limit int, cursor string) (wire.List[T], error) {
-		return list(c, s.Ctx, append([]client.Option{client.Page(limit, cursor)}, filters...)...)
+		l, err := list(c, s.Ctx, append([]client.Option{client.Page(limit, cursor)}, filters...)...)
+		if err == nil {
+			err = each(l.Items)
+		}
+		l.Items = nil
+		return l, err
 	}
 	if limit > 0 || cursor != "" {
 		return page(limit, cursor)
@@ -57,10 +78,22 @@ func ListAll[T any](s *Session, list Request[wire.List[T]], filters ...client.Op
 	for err == nil && all.Next != "" {
 		var more wire.List[T]
 		more, err = page(wire.MaxListLimit, string(all.Next))
-		all.Items, all.Next = append(all.Items, more.Items...), more.Next
+		all.Next = more.Next
 		all.Warnings = MergeWarnings(all.Warnings, more.Warnings)
 	}
 	return all, err
+}
+
+// PrintList prints the items that ListAll would return, in bounded memory. It calls viewOf as a
+// ListPrinter does.
+func PrintList[T any](s *Session, list Request[wire.List[T]], viewOf func(wire.List[T]) output.View, filters ...client.Option) error {
+	printer := NewListPrinter(s, viewOf)
+	defer printer.Close()
+	l, err := ReadList(s, list, printer.Add, filters...)
+	if err != nil {
+		return err
+	}
+	return printer.Print(l)
 }
 
 // ShowAction returns an action that prints the object named by the first argument.
@@ -82,27 +115,28 @@ func ListAction[T any](list Request[wire.List[T]], table output.View, cells func
 		if err != nil {
 			return err
 		}
-		l, err := ListAll(s, list, chosen...)
-		if err != nil {
-			return err
-		}
-		v := table
-		v.Value = l
-		for _, item := range l.Items {
-			row := cells(item)
-			v.AddRow(row[0], row...)
-		}
-		return s.PrintPage(v, l.Next)
+		return PrintList(s, list, func(l wire.List[T]) output.View {
+			v := table
+			v.Value = l
+			for _, item := range l.Items {
+				row := cells(item)
+				v.AddRow(row[0], row...)
+			}
+			return v
+		}, chosen...)
 	}
 }
 
 // PrintPage prints one page of a list, and the cursor of the next page if there is one.
 func (s *Session) PrintPage(v output.View, next wire.Text) error {
-	err := s.Print(v)
-	if next != "" && s.Format != output.FormatJSON && s.Format != output.FormatYAML {
+	defer s.noteNextPage(next)
+	return s.Print(v)
+}
+
+func (s *Session) noteNextPage(next wire.Text) {
+	if next != "" {
 		s.Notef("%s", MoreResults(next))
 	}
-	return err
 }
 
 // Matching filters a list in the client. With --limit, it reads on until the page is full.

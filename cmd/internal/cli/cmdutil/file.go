@@ -2,12 +2,14 @@ package cmdutil
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"filippo.io/age/armor"
 
@@ -46,6 +48,26 @@ func (s *Session) WriteFile(name string, b []byte, mode fs.FileMode) error {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
+}
+
+// WriteNewFile creates a file with mode 0600 that must not exist yet. The file gets its name only
+// after fill has succeeded, so no failure leaves a part of the content under that name.
+func WriteNewFile(name string, fill func(*os.File) error) error {
+	checkAbsent := func(*os.File) error {
+		if _, err := os.Lstat(name); err == nil {
+			return &fs.PathError{Op: "open", Path: name, Err: syscall.EEXIST}
+		}
+		return nil
+	}
+	if err := checkAbsent(nil); err != nil {
+		return fmt.Errorf("write output: %w", err)
+	}
+	var errFill error
+	err := osfile.AtomicWriter{Perm: SecretMode, Sync: osfile.SyncIfSupported, Check: checkAbsent}.Write(name, func(f *os.File) error {
+		errFill = fill(f)
+		return errFill
+	})
+	return cmp.Or(errFill, err)
 }
 
 // SyncFile syncs a file to its disk. Devices and pipes cannot be synced, which is no error.

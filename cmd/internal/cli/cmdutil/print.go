@@ -35,23 +35,10 @@ func (s *Session) NamesCell(c *wire.Certificate) string {
 // Print prints a view to stdout in the requested format.
 func (s *Session) Print(v output.View) error {
 	var err error
-	switch s.Format {
-	case output.FormatJSON:
-		err = output.WriteJSON(s.Out, v.Value)
-	case output.FormatYAML:
-		err = output.WriteYAML(s.Out, v.Value)
-	case output.FormatTOML:
-		err = output.WriteTOML(s.Out, v.Value)
-	case output.FormatCSV, output.FormatExcel:
-		err = output.WriteCSV(s.Out, v, s.Format == output.FormatExcel)
-	case output.FormatName:
-		for _, n := range v.Names {
-			if _, err = fmt.Fprintln(s.Out, output.Sanitize(n)); err != nil {
-				break
-			}
-		}
-	default:
+	if s.isTable() {
 		err = s.printTable(v)
+	} else {
+		err = output.Write(s.Out, s.Format, v)
 	}
 	if err != nil {
 		return fmt.Errorf("write output: %w", err)
@@ -67,16 +54,29 @@ func (s *Session) printTable(v output.View) error {
 		_, err := io.WriteString(s.Out, output.Sanitize(v.Text))
 		return err
 	}
-	columns := len(v.Header)
-	if v.Columns > 0 && s.Format == output.FormatTable {
-		columns = v.Columns
-	}
+	columns, gap := s.tableLayout(v)
 	if v.Header == nil {
-		return output.WriteColumns(s.Out, v.Rows, 2, ": ")
+		return output.WriteColumns(s.Out, v.Rows, columns, gap)
 	}
 	if len(v.Rows) == 0 {
 		s.Notef("none")
 		return nil
 	}
-	return output.WriteColumns(s.Out, append([][]string{v.Header}, v.Rows...), columns, "  ")
+	return output.WriteColumns(s.Out, append([][]string{v.Header}, v.Rows...), columns, gap)
+}
+
+// isTable reports whether Print writes a table, as it also does in a command's own formats.
+func (s *Session) isTable() bool {
+	return s.Format == output.FormatTable || s.Format == output.FormatWide || !slices.Contains(output.Formats, s.Format)
+}
+
+// tableLayout returns how many columns the format shows of v, and what separates them.
+func (s *Session) tableLayout(v output.View) (columns int, gap string) {
+	switch {
+	case v.Header == nil:
+		return 2, ": "
+	case v.Columns > 0 && s.Format == output.FormatTable:
+		return v.Columns, "  "
+	}
+	return len(v.Header), "  "
 }

@@ -123,6 +123,14 @@ func (s *Session) SetTimeout(d time.Duration) {
 	s.Ctx, s.cancel = context.WithTimeout(s.Context.Context, d)
 }
 
+// RestartTimeout grants the default time limit again. A command calls it after each page of a result
+// that may have any size. An explicit --timeout still limits the whole command.
+func (s *Session) RestartTimeout() {
+	if !s.longRunning {
+		s.SetTimeout(s.Timeout)
+	}
+}
+
 // DialNode connects to a node; nil means TCP. Tests that run on a fake clock replace it.
 var DialNode func(ctx context.Context, network, addr string) (net.Conn, error)
 

@@ -317,10 +317,11 @@ func newCmdIssuerAffected() *cmdutil.Command {
 }
 
 func listAffected(s *cmdutil.Session) error {
-	l, err := cmdutil.ListAll(s, cmdutil.WithArg((*client.Client).Affected, s.Arg(0)), client.Query(wire.QueryNode, s.String("node")))
-	if err != nil {
-		return err
-	}
+	viewOf := func(l wire.List[wire.Certificate]) output.View { return affectedView(s, l) }
+	return cmdutil.PrintList(s, cmdutil.WithArg((*client.Client).Affected, s.Arg(0)), viewOf, client.Query(wire.QueryNode, s.String("node")))
+}
+
+func affectedView(s *cmdutil.Session, l wire.List[wire.Certificate]) output.View {
 	v := output.View{Value: l, Columns: 7, Header: []string{"SERIAL", "NAMES", "REQUESTER", "UNTIL", "ISSUE AGAIN BY", "STATUS", "SUCCESSOR", "PROFILE"}}
 	for _, c := range l.Items {
 		by := "-"
@@ -329,5 +330,5 @@ func listAffected(s *cmdutil.Session) error {
 		}
 		v.AddRow(c.Serial, c.Serial, s.NamesCell(&c), c.Requester, output.Time(c.NotAfter), by, c.Deadline.Status(c.Status), output.OrDash(string(c.ReplacedBy)), c.Profile)
 	}
-	return s.PrintPage(v, l.Next)
+	return v
 }

@@ -296,11 +296,7 @@ func newCmdKeyHistory() *cmdutil.Command {
 }
 
 func keyHistory(s *cmdutil.Session) error {
-	l, err := cmdutil.ListAll(s, cmdutil.WithArg((*client.Client).History, s.Arg(0)))
-	if err != nil {
-		return err
-	}
-	return s.PrintPage(output.EventsView(l, l.Items), l.Next)
+	return cmdutil.PrintList(s, cmdutil.WithArg((*client.Client).History, s.Arg(0)), output.EventListView)
 }
 
 func newCmdKeyExport() *cmdutil.Command {

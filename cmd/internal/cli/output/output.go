@@ -69,6 +69,28 @@ func (v *View) AddField(field, value string) {
 	}
 }
 
+// Write writes a view in a format that is not a table.
+func Write(w io.Writer, format string, v View) error {
+	switch format {
+	case FormatJSON:
+		return WriteJSON(w, v.Value)
+	case FormatYAML:
+		return WriteYAML(w, v.Value)
+	case FormatTOML:
+		return WriteTOML(w, v.Value)
+	case FormatCSV, FormatExcel:
+		return WriteCSV(w, v, format == FormatExcel)
+	case FormatName:
+		for _, n := range v.Names {
+			if _, err := fmt.Fprintln(w, Sanitize(n)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return fmt.Errorf("unknown output format %q", format)
+}
+
 // WriteJSON writes v as indented JSON.
 func WriteJSON(w io.Writer, v any) error { return EncodeJSON(w, v, "  ") }
 
@@ -122,12 +144,28 @@ func block(n *yaml.Node) {
 
 // WriteColumns aligns the first columns of each row.
 func WriteColumns(w io.Writer, rows [][]string, columns int, gap string) error {
-	width := make([]int, columns)
+	var width Widths
+	width.Fit(rows)
+	return width.Write(w, rows, columns, gap)
+}
+
+// Widths has the width of each column of a table.
+type Widths []int
+
+// Fit widens the columns for rows.
+func (width *Widths) Fit(rows [][]string) {
 	for _, r := range rows {
-		for i := range min(columns, len(r)) {
-			width[i] = max(width[i], utf8.RuneCountInString(r[i]))
+		for i, cell := range r {
+			if i == len(*width) {
+				*width = append(*width, 0)
+			}
+			(*width)[i] = max((*width)[i], utf8.RuneCountInString(cell))
 		}
 	}
+}
+
+// Write is WriteColumns for a part of a table, whose rows must have been passed to Fit.
+func (width *Widths) Write(w io.Writer, rows [][]string, columns int, gap string) error {
 	var b strings.Builder
 	for _, r := range rows {
 		var line strings.Builder
@@ -137,7 +175,7 @@ func WriteColumns(w io.Writer, rows [][]string, columns int, gap string) error {
 				cell += ":"
 			}
 			line.WriteString(cell)
-			line.WriteString(strings.Repeat(" ", max(0, width[i]-utf8.RuneCountInString(r[i])+2)))
+			line.WriteString(strings.Repeat(" ", max(0, (*width)[i]-utf8.RuneCountInString(r[i])+2)))
 		}
 		b.WriteString(strings.TrimRight(line.String(), " ") + "\n")
 	}

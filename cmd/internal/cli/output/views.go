@@ -17,6 +17,9 @@ func EventsView(value any, items []wire.Event) View {
 	return v
 }
 
+// EventListView is EventsView for a list that is the whole result.
+func EventListView(l wire.List[wire.Event]) View { return EventsView(l, l.Items) }
+
 // EventRow returns the columns of an event in EventsView.
 func EventRow(e *wire.Event) []string {
 	subject := string(e.Key)
