@@ -1,8 +1,7 @@
 package auditcmd
 
 import (
-	"bytes"
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -41,77 +40,44 @@ func newCmdAuditList() *cmdutil.Command {
 }
 
 func runAuditList(s *cmdutil.Session) error {
-	found, err := findRecords(s)
+	query, err := newRecordQuery(s)
 	if err != nil {
 		return err
 	}
-	l := found.list
-	s.Warn(l.Warnings)
-	v := auditView(l, l.Items)
-	if s.Bool("all-nodes") {
-		v.Columns++ // NODE
-	}
-	return errors.Join(s.PrintPage(v, l.Next), found.missing.err())
-}
-
-func newCmdAuditExport() *cmdutil.Command {
-	return &cmdutil.Command{
-		Name:     "export",
-		Summary:  "export audit records as JSON Lines",
-		Examples: []string{"chancery audit export --all-nodes > audit.jsonl"},
-		Flags: slices.Concat([]cmdutil.Flag{
-			cmdutil.OutputFile("out", "write to a new `FILE`").DefaultText("stdout"),
-		}, journalFlags(), recordFlags()),
-		Sentence: "Exported {name}",
-		Run:      runAuditExport,
-	}
-}
-
-func runAuditExport(s *cmdutil.Session) error {
-	found, err := findRecords(s)
-	if err != nil {
-		return err
-	}
-	l := found.list
-	if l.Next != "" {
-		l.Warnings = append(l.Warnings, cmdutil.MoreResults(l.Next))
-	}
-	s.WarnAlways(l.Warnings)
-	data, err := encodeRecords(l.Items, s.Format)
-	if err != nil {
-		return err
-	}
-	if err := s.WriteFile(s.String("out"), data, 0o600); err != nil {
-		return err
-	}
-	if out := s.String("out"); !isStdout(out) {
-		s.Announce(s.Summary(output.Count(len(l.Items), "audit record") + " to " + out))
-	}
-	return found.missing.err()
-}
-
-// encodeRecords returns JSON Lines, unless the format is CSV.
-func encodeRecords(records []wire.AuditRecord, format string) ([]byte, error) {
-	var b bytes.Buffer
-	if format == output.FormatCSV {
-		err := output.WriteCSV(&b, auditView(nil, records), false)
-		return b.Bytes(), err
-	}
-	e := json.NewEncoder(&b)
-	for _, r := range records {
-		if err := e.Encode(r); err != nil {
-			return nil, fmt.Errorf("encode record %d: %w", r.Seq, err)
+	printer := cmdutil.NewListPrinter(s, func(l recordList) output.View {
+		v := auditView(l, l.Items)
+		if s.Bool("all-nodes") {
+			v.Columns++ // NODE
 		}
+		return v
+	})
+	defer printer.Close()
+	found, err := query.run(listSink{printer}, true)
+	if err != nil {
+		return err
 	}
-	return b.Bytes(), nil
+	s.Warn(found.list.Warnings)
+	return errors.Join(printer.Print(found.list), found.missing.err())
+}
+
+// A listSink is the recordSink of audit list.
+type listSink struct {
+	printer *cmdutil.ListPrinter[wire.AuditRecord]
+}
+
+func (l listSink) add(records []wire.AuditRecord) error { return l.printer.Add(records) }
+
+func (l listSink) reset() (bool, error) {
+	l.printer.Reset()
+	return true, nil
 }
 
 // nodeAddr finds the API address of a node by its name.
-func nodeAddr(s *cmdutil.Session, c *client.Client, name string) ([]client.Option, error) {
+func nodeAddr(ctx context.Context, c *client.Client, name string) ([]client.Option, error) {
 	if name == "" {
 		return nil, nil
 	}
-	n, err := c.Node(s.Ctx, name)
+	n, err := c.Node(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +144,7 @@ func verifyAudit(s *cmdutil.Session) error {
 	if s.Bool("all-nodes") {
 		return verifyAllJournals(s, c)
 	}
-	at, err := nodeAddr(s, c, s.String("node"))
+	at, err := nodeAddr(s.Ctx, c, s.String("node"))
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package auditcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -41,48 +42,68 @@ func (m missingNodes) err() error {
 		Hint:    "check the nodes with chancery status, raise --timeout, or read a stopped node's journal with --dir"}}
 }
 
-// queryMembers calls query for all members in parallel, and returns the results in name order. The
-// warnings name the members that failed, and the nodes that were removed after since.
-func queryMembers[T any](s *cmdutil.Session, c *client.Client, since time.Time, query func(at []client.Option) (T, error)) (all wire.List[T], missing missingNodes, err error) {
+// listMembers returns the members in name order, with a warning for each node that was removed after since.
+func listMembers(s *cmdutil.Session, c *client.Client, since time.Time) (members wire.List[wire.Node], err error) {
 	nodes, err := c.Nodes(s.Ctx)
 	if err != nil {
-		return all, nil, err
+		return members, err
 	}
-	all.Position, all.AsOf = nodes.Position, nodes.AsOf
-	var members []wire.Node
+	members.Position, members.AsOf = nodes.Position, nodes.AsOf
 	for _, n := range nodes.Items {
 		switch {
 		case n.Status != lifecycle.Removed:
-			members = append(members, n)
+			members.Items = append(members.Items, n)
 		case since.Before(n.RemovedAt.Time().Add(removalSlack)):
-			all.Warnings = append(all.Warnings, fmt.Sprintf("the journal of the former node %s, removed at %s, is not included: read its backup with --dir", n.Name, output.Time(n.RemovedAt)))
+			members.Warnings = append(members.Warnings, fmt.Sprintf("the journal of the former node %s, removed at %s, is not included: read its backup with --dir", n.Name, output.Time(n.RemovedAt)))
 		}
 	}
-	slices.SortFunc(members, func(a, b wire.Node) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(members.Items, func(a, b wire.Node) int { return cmp.Compare(a.Name, b.Name) })
+	return members, nil
+}
 
-	results, errs := make([]T, len(members)), make([]error, len(members))
-	var wg sync.WaitGroup
-	for i, n := range members {
-		wg.Go(func() { results[i], errs[i] = queryMember(&n, query) })
-	}
-	wg.Wait()
-
+// failedMembers returns the members whose element of errs is set, and a warning for each. It fails if
+// all members have failed and one has refused the request, because a retry would not help.
+func failedMembers(members []wire.Node, errs []error) (missing missingNodes, warnings []string, err error) {
 	var refusal error
 	for i, n := range members {
 		if errs[i] == nil {
-			all.Items = append(all.Items, results[i])
 			continue
 		}
 		if code := wire.CodeOf(errs[i]); code == wire.Denied || code == wire.Invalid {
 			refusal = errs[i]
 		}
 		missing = append(missing, n.Name)
-		all.Warnings = append(all.Warnings, fmt.Sprintf("cannot read the journal of %s: %v", n.Name, errs[i]))
+		warnings = append(warnings, fmt.Sprintf("cannot read the journal of %s: %v", n.Name, errs[i]))
 	}
-	if len(all.Items) == 0 && refusal != nil { // a retry would not help
-		return all, nil, refusal
+	if len(missing) == len(members) && refusal != nil {
+		return nil, nil, refusal
 	}
-	return all, missing, nil
+	return missing, warnings, nil
+}
+
+// checkMembers makes all members verify their journals in parallel, and returns the results in name order.
+func checkMembers(s *cmdutil.Session, c *client.Client) (checks wire.List[*wire.AuditCheck], missing missingNodes, err error) {
+	members, err := listMembers(s, c, time.Time{})
+	if err != nil {
+		return checks, nil, err
+	}
+	check := func(at []client.Option) (*wire.AuditCheck, error) { return c.AuditCheck(s.Ctx, at...) }
+	results, errs := make([]*wire.AuditCheck, len(members.Items)), make([]error, len(members.Items))
+	var wg sync.WaitGroup
+	for i, n := range members.Items {
+		wg.Go(func() { results[i], errs[i] = queryMember(&n, check) })
+	}
+	wg.Wait()
+
+	missing, warnings, err := failedMembers(members.Items, errs)
+	checks.Position, checks.AsOf = members.Position, members.AsOf
+	checks.Warnings = slices.Concat(members.Warnings, warnings)
+	for i, result := range results {
+		if errs[i] == nil {
+			checks.Items = append(checks.Items, result)
+		}
+	}
+	return checks, missing, err
 }
 
 // queryMember fails if another node responds at the address of n, which TLS does not rule out.
@@ -101,48 +122,82 @@ func queryMember[T any](n *wire.Node, query func(at []client.Option) (T, error))
 	return result, cmp.Or(err, wrongNode)
 }
 
-func fetchAllJournals(s *cmdutil.Session, c *client.Client, filters []client.Option, progress *recordProgress) (foundRecords, error) {
-	since, err := s.PastTime("since")
+// readAllJournals merges the journals of all members into sink.
+func (q *recordQuery) readAllJournals(sink recordSink) (found foundRecords, err error) {
+	members, err := listMembers(q.s, q.client, q.since)
 	if err != nil {
-		return foundRecords{}, err
+		return found, err
 	}
-	journals, missing, err := queryMembers(s, c, since.Time(), func(at []client.Option) (recordList, error) {
-		return fetchRecords(s, c, at, filters, progress)
-	})
+	journals, err := q.mergeMembers(members.Items, sink)
 	if err != nil {
-		return foundRecords{}, err
+		return found, err
 	}
-	l := recordList{Position: journals.Position, AsOf: journals.AsOf, Warnings: journals.Warnings}
-	for _, journal := range journals.Items {
-		l.Items = mergeByTime(l.Items, journal.Items)
-		l.Warnings = cmdutil.MergeWarnings(l.Warnings, journal.Warnings)
+	errs := make([]error, len(journals))
+	for i, j := range journals {
+		errs[i] = j.failure()
 	}
-	if limit := s.Int("limit"); limit > 0 && len(l.Items) >= limit {
-		l.Items = l.Items[:limit]
-		l.Warnings = append(l.Warnings, limitWarning(limit))
+	missing, warnings, err := failedMembers(members.Items, errs)
+	if err != nil {
+		return found, err
+	}
+	l := recordList{Position: members.Position, AsOf: members.AsOf, Warnings: slices.Concat(members.Warnings, warnings)}
+	count := 0
+	for _, j := range journals {
+		count += j.merged
+		l.Warnings = cmdutil.MergeWarnings(l.Warnings, j.list.Warnings)
+	}
+	if q.limit > 0 && count == q.limit {
+		l.Warnings = append(l.Warnings, limitWarning(q.limit))
 	}
 	return foundRecords{list: l, missing: missing}, nil
 }
 
-// mergeByTime preserves the order within each list. Sorting would reorder a hash chain whose
-// node's clock was set back.
-func mergeByTime(a, b []wire.AuditRecord) []wire.AuditRecord {
-	merged := make([]wire.AuditRecord, 0, len(a)+len(b))
-	for len(a) > 0 && len(b) > 0 {
-		older := &a
-		if b[0].At < a[0].At {
-			older = &b
+// mergeMembers returns a finished stream for each member. If a member fails halfway, and the sink can
+// be reset, it starts again without that member, so that the result has each journal whole or not at all.
+func (q *recordQuery) mergeMembers(members []wire.Node, sink recordSink) ([]*journalStream, error) {
+	journals := make([]*journalStream, len(members))
+	ctx := q.s.Context.Context
+	for {
+		var pending []*journalStream
+		for i, n := range members {
+			if journals[i] != nil && journals[i].err != nil {
+				journals[i] = &journalStream{err: journals[i].err}
+				continue
+			}
+			journals[i] = &journalStream{read: q.nodeJournal(q.memberPages(&n))}
+			pending = append(pending, journals[i])
 		}
-		merged = append(merged, (*older)[0])
-		*older = (*older)[1:]
+		last, err := mergeJournals(ctx, pending, q.limit, sink.add)
+		if err != nil {
+			return nil, err
+		}
+		if ctx.Err() != nil {
+			return nil, errInterrupted
+		}
+		failedHalfway := slices.ContainsFunc(pending, func(j *journalStream) bool { return j.err != nil && j.merged > 0 })
+		if failedHalfway {
+			isEmpty, err := sink.reset()
+			if err != nil {
+				return nil, err
+			}
+			if isEmpty {
+				continue
+			}
+		}
+		return journals, sink.add(last)
 	}
-	return append(append(merged, a...), b...)
+}
+
+func (q *recordQuery) memberPages(n *wire.Node) pageFunc {
+	return func(ctx context.Context, options []client.Option) (recordList, error) {
+		return queryMember(n, func(at []client.Option) (recordList, error) {
+			return q.client.Audit(ctx, slices.Concat(at, options)...)
+		})
+	}
 }
 
 func verifyAllJournals(s *cmdutil.Session, c *client.Client) error {
-	checks, missing, err := queryMembers(s, c, time.Time{}, func(at []client.Option) (*wire.AuditCheck, error) {
-		return c.AuditCheck(s.Ctx, at...)
-	})
+	checks, missing, err := checkMembers(s, c)
 	if err != nil {
 		return err
 	}

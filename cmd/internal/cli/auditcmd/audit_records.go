@@ -1,10 +1,13 @@
 package auditcmd
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/client"
@@ -16,21 +19,86 @@ import (
 
 type recordList = wire.List[wire.AuditRecord]
 
-// foundRecords is the result of audit list and audit export.
+// foundRecords is the result of audit list and audit export, without the records.
 type foundRecords struct {
 	list    recordList
 	missing missingNodes // only with --all-nodes
 }
 
-// findRecords returns the records that the flags select.
-func findRecords(s *cmdutil.Session) (foundRecords, error) {
-	progress := &recordProgress{Progress: s.StartTextProgress("reading audit records")}
-	found, err := readJournals(s, progress)
-	progress.Stop()
-	if s.Bool("denied") {
+// A recordSink receives the records of a result in order.
+type recordSink interface {
+	add([]wire.AuditRecord) error
+	// reset discards the records so far, and returns false if it is too late for that.
+	reset() (bool, error)
+}
+
+var errInterrupted = &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "unavailable", Exit: cmdutil.ExitUnavailable, Retryable: true,
+	Message: "interrupted before all audit records were read"}}
+
+// A recordQuery reads the records that the flags select, a few pages at a time.
+type recordQuery struct {
+	s        *cmdutil.Session
+	limit    int
+	denied   bool
+	request  string
+	since    time.Time
+	until    time.Time
+	filters  []client.Option // nil with --dir
+	client   *client.Client  // nil with --dir
+	progress *recordProgress // set by run
+}
+
+func newRecordQuery(s *cmdutil.Session) (*recordQuery, error) {
+	if err := checkAllNodes(s); err != nil {
+		return nil, err
+	}
+	q := &recordQuery{s: s, limit: s.Int("limit"), denied: s.Bool("denied"), request: requestFilter(s)}
+	if q.request != "" {
+		if _, err := command.RequestTime(q.request); err != nil {
+			return nil, cmdutil.Usagef("--request %.40q is not a request ID: pass the whole UUID", q.request)
+		}
+	}
+	since, errSince := s.PastTime("since")
+	until, errUntil := s.PastTime("until")
+	err := cmp.Or(errSince, errUntil)
+	if err != nil {
+		return nil, err
+	}
+	q.since, q.until = since.Time(), until.Time()
+	if s.String("dir") != "" {
+		return q, nil
+	}
+	if q.limit < 0 {
+		return nil, cmdutil.Usagef("--limit %d is negative", q.limit)
+	}
+	if q.filters, err = s.Filters(); err != nil {
+		return nil, err
+	}
+	q.client, err = s.Client()
+	return q, err
+}
+
+// run passes the records to sink. A sink that writes to the terminal excludes showProgress.
+func (q *recordQuery) run(sink recordSink, showProgress bool) (found foundRecords, err error) {
+	q.progress = &recordProgress{Progress: &cmdutil.Progress{}}
+	if showProgress {
+		q.progress.Progress = q.s.StartTextProgress("reading audit records")
+	}
+	defer q.progress.Stop()
+	switch {
+	case q.client == nil:
+		var j *journalStream
+		j, err = q.readJournal(q.dirJournal, sink)
+		found.list = j.list
+	case q.s.Bool("all-nodes"):
+		found, err = q.readAllJournals(sink)
+	default:
+		found.list, err = q.readNode(sink)
+	}
+	if q.denied {
 		found.list.Warnings = append(found.list.Warnings, "journals omit requests that failed authentication, such as those with an expired or revoked credential")
 	}
-	if s.RequestID() != "" && requestFilter(s) == "" {
+	if q.s.RequestID() != "" && q.request == "" {
 		found.list.Warnings = append(found.list.Warnings, "--request-id does not filter records; use --request")
 	}
 	return found, err
@@ -47,42 +115,49 @@ func (p *recordProgress) add(records int) {
 	p.Setf("reading audit records: %d", p.count.Add(int64(records)))
 }
 
-func readJournals(s *cmdutil.Session, progress *recordProgress) (found foundRecords, err error) {
-	if err := checkAllNodes(s); err != nil {
-		return found, err
+// readJournal passes the records of one journal to sink, and returns its finished stream.
+func (q *recordQuery) readJournal(read journalFunc, sink recordSink) (*journalStream, error) {
+	j := &journalStream{read: read}
+	last, err := mergeJournals(q.s.Context.Context, []*journalStream{j}, 0, sink.add)
+	if q.s.Context.Context.Err() != nil {
+		return j, errInterrupted
 	}
-	if id := requestFilter(s); id != "" {
-		if _, err := command.RequestTime(id); err != nil {
-			return found, cmdutil.Usagef("--request %.40q is not a request ID: pass the whole UUID", id)
+	if err := cmp.Or(err, j.err); err != nil {
+		return j, err
+	}
+	return j, sink.add(last)
+}
+
+// readNode reads the journal of --node, or else of the first node that responds.
+func (q *recordQuery) readNode(sink recordSink) (recordList, error) {
+	at, err := nodeAddr(q.s.Ctx, q.client, q.s.String("node"))
+	if err != nil {
+		return recordList{}, err
+	}
+	isAnyNode := at == nil
+	var responder string
+	read := q.nodeJournal(func(ctx context.Context, options []client.Option) (page recordList, err error) {
+		if at == nil { // the cursor is valid only on the node that returned it
+			if at, err = nodeAddr(ctx, q.client, responder); err != nil {
+				return page, err
+			}
 		}
+		page, err = q.client.Audit(ctx, slices.Concat(at, options)...)
+		if len(page.Items) > 0 {
+			responder = page.Items[0].Node
+		}
+		return page, err
+	})
+	j, err := q.readJournal(read, sink)
+	l := j.list
+	if isAnyNode {
+		source := "no matching records on the node that responded"
+		if j.merged > 0 {
+			source = "from the journal of " + responder
+		}
+		l.Warnings = append(l.Warnings, source+"; to read another node's journal, add --node NAME, or --all-nodes for all")
 	}
-	if s.String("dir") != "" {
-		found.list, err = readRecords(s)
-		return found, err
-	}
-	if limit := s.Int("limit"); limit < 0 {
-		return found, cmdutil.Usagef("--limit %d is negative", limit)
-	}
-	filters, err := s.Filters()
-	if err != nil {
-		return found, err
-	}
-	c, err := s.Client()
-	if err != nil {
-		return found, err
-	}
-	if s.Bool("all-nodes") {
-		return fetchAllJournals(s, c, filters, progress)
-	}
-	at, err := nodeAddr(s, c, s.String("node"))
-	if err != nil {
-		return found, err
-	}
-	found.list, err = fetchRecords(s, c, at, filters, progress)
-	if at == nil {
-		found.list.Warnings = append(found.list.Warnings, journalOf(found.list.Items)+"; to read another node's journal, add --node NAME, or --all-nodes for all")
-	}
-	return found, err
+	return l, err
 }
 
 // requestFilter returns the value of --request as journals store it.
@@ -90,111 +165,145 @@ func requestFilter(s *cmdutil.Session) string {
 	return strings.ToLower(strings.TrimSpace(s.String("request")))
 }
 
-// journalOf returns the name of the node whose journal was read, if the caller named no node.
-func journalOf(records []wire.AuditRecord) string {
-	if len(records) == 0 {
-		return "no matching records on the node that responded"
-	}
-	return "from the journal of " + records[0].Node
-}
+// A pageFunc requests one page of a node's journal.
+type pageFunc func(ctx context.Context, options []client.Option) (recordList, error)
 
-// fetchRecords reads the journal of the node that at selects, or of any node if at is nil. It applies
-// --denied in the client, so that it works with older nodes, and no request scans a whole journal.
-// It also applies --request in the client, for nodes that lack that filter.
-func fetchRecords(s *cmdutil.Session, c *client.Client, at, filters []client.Option, progress *recordProgress) (recordList, error) {
-	limit, cursor, denied := s.Int("limit"), s.String("cursor"), s.Bool("denied")
-	request := requestFilter(s)
-	if !denied && request == "" && (limit > 0 || cursor != "") {
-		return c.Audit(s.Ctx, slices.Concat(at, filters, []client.Option{client.Page(limit, cursor)})...)
-	}
-	var found recordList
-	var byRequest []client.Option
-	if request != "" {
-		byRequest = []client.Option{client.ForRequest(request)}
-	}
-	selected := selection{denied: denied, request: request, limit: limit}
-	for {
-		page, err := c.Audit(s.Ctx, slices.Concat(at, filters, byRequest, []client.Option{client.Page(wire.MaxListLimit, cursor)})...)
-		if byRequest != nil && wire.CodeOf(err) == wire.Invalid { // if another filter is invalid, the retry fails too
-			byRequest = nil
-			continue
+// nodeJournal returns the reader of a running node's journal. It applies --denied in the client, so
+// that it works with older nodes, and no request scans a whole journal. It also applies --request in
+// the client, for nodes that lack that filter.
+func (q *recordQuery) nodeJournal(request pageFunc) journalFunc {
+	request, cursor := q.withTimeout(request), q.s.String("cursor")
+	if !q.denied && q.request == "" && (q.limit > 0 || cursor != "") {
+		return func(ctx context.Context, each recordFunc) (recordList, error) {
+			page, err := request(ctx, slices.Concat(q.filters, []client.Option{client.Page(q.limit, cursor)}))
+			if err != nil {
+				return recordList{}, err
+			}
+			return recordList{Next: page.Next, Position: page.Position, AsOf: page.AsOf, Warnings: page.Warnings}, each(page.Items)
 		}
-		if err != nil {
-			return found, err
+	}
+	return func(ctx context.Context, each recordFunc) (found recordList, _ error) {
+		var byRequest []client.Option
+		if q.request != "" {
+			byRequest = []client.Option{client.ForRequest(q.request)}
 		}
-		progress.add(len(page.Items))
-		found.Position, found.AsOf = page.Position, page.AsOf
-		found.Warnings = cmdutil.MergeWarnings(found.Warnings, page.Warnings)
-		for _, r := range page.Items {
-			if selected.add(&found, r) {
-				found.Next = wire.Text(fmt.Sprint(found.Items[limit-1].Seq)) // a journal's cursor is a sequence number
-				return found, nil
+		selected := &selection{denied: q.denied, request: q.request, limit: q.limit}
+		for {
+			page, err := request(ctx, slices.Concat(q.filters, byRequest, []client.Option{client.Page(wire.MaxListLimit, cursor)}))
+			if byRequest != nil && wire.CodeOf(err) == wire.Invalid { // if another filter is invalid, the retry fails too
+				byRequest = nil
+				continue
+			}
+			if err != nil {
+				return recordList{}, err
+			}
+			q.progress.add(len(page.Items))
+			found.Position, found.AsOf = page.Position, page.AsOf
+			found.Warnings = cmdutil.MergeWarnings(found.Warnings, page.Warnings)
+			for _, r := range page.Items {
+				if selected.add(r) {
+					found.Next = wire.Text(fmt.Sprint(selected.held[len(selected.held)-1].Seq)) // a journal's cursor is a sequence number
+					return found, each(selected.held)
+				}
+			}
+			if cursor = string(page.Next); cursor == "" {
+				return found, each(selected.held)
+			}
+			if err := each(selected.takeFinal()); err != nil {
+				return recordList{}, err
 			}
 		}
-		if cursor = string(page.Next); cursor == "" {
-			return found, nil
-		}
-		if at == nil && len(page.Items) > 0 { // the cursor is valid only on this node
-			if at, err = nodeAddr(s, c, page.Items[0].Node); err != nil {
-				return found, err
-			}
-		}
 	}
 }
 
-// readRecords reads the journal of a stopped node from its directory.
-func readRecords(s *cmdutil.Session) (l recordList, err error) {
-	since, err := s.PastTime("since")
-	if err != nil {
-		return l, err
+// withTimeout gives one node its own time limit, so that neither a node that hangs nor a slow reader of
+// the output uses up the time of another. As with RestartTimeout, the default applies to each page, and
+// an explicit --timeout to their sum.
+func (q *recordQuery) withTimeout(request pageFunc) pageFunc {
+	remaining, isTotal := q.s.Timeout, q.s.IsSet("timeout")
+	return func(ctx context.Context, options []client.Option) (recordList, error) {
+		ctx, cancel := context.WithTimeout(ctx, remaining)
+		defer cancel()
+		start := time.Now()
+		page, err := request(ctx, options)
+		if isTotal {
+			remaining -= time.Since(start)
+		}
+		return page, err
 	}
-	until, err := s.PastTime("until")
-	if err != nil {
-		return l, err
-	}
+}
+
+// dirJournal is the journalFunc that reads a stopped node's directory.
+func (q *recordQuery) dirJournal(_ context.Context, each recordFunc) (l recordList, _ error) {
+	s := q.s
 	f := audit.Filter{Key: s.String("key"), Version: s.Uint64("version"), KID: s.String("kid"), Principal: s.String("principal"),
-		Node: s.String("node"), RequestID: requestFilter(s), Since: since.Time(), Until: until.Time()}
+		Node: s.String("node"), RequestID: q.request, Since: q.since, Until: q.until}
 	l.Warnings = audit.StartWarnings(s.String("dir"), f)
-	selected := selection{denied: s.Bool("denied"), limit: s.Int("limit")}
+	selected := &selection{denied: q.denied, limit: q.limit}
 	for e, err := range audit.Query(s.String("dir"), f) {
 		if err != nil {
 			return l, cmdutil.CheckFailedf("read the journal: %v", err)
 		}
-		if selected.add(&l, api.AuditRecord(e)) {
-			l.Warnings = append(l.Warnings, limitWarning(len(l.Items)))
+		if selected.add(api.AuditRecord(e)) {
+			l.Warnings = append(l.Warnings, limitWarning(q.limit))
 			break
 		}
+		if len(selected.held) >= heldDenials+wire.MaxListLimit {
+			if err := each(selected.takeFinal()); err != nil {
+				return l, err
+			}
+		}
 	}
-	return l, nil
+	return l, each(selected.held)
 }
+
+// heldDenials is how many denied requests a selection holds back, because withoutChallenge may still
+// remove one. It exceeds that function's reach, which moves back with each removal.
+const heldDenials = 1000
 
 // A selection applies --denied, --request and --limit to the records of one journal.
 type selection struct {
 	denied  bool
 	request string
 	limit   int
+
+	taken int                // the number of selected records that takeFinal has returned
+	held  []wire.AuditRecord // the later ones
 }
 
-// add appends r to l if it is selected, and reports whether l is full.
-func (s selection) add(l *recordList, r wire.AuditRecord) (full bool) {
+// add holds r if it is selected, and reports whether the limit is reached.
+func (s *selection) add(r wire.AuditRecord) (full bool) {
 	if s.request != "" && r.RequestID != s.request {
 		return false
 	}
 	if s.denied {
-		l.Items = withoutChallenge(l.Items, &r)
+		s.held = withoutChallenge(s.held, &r)
 		if !isDenied(&r) {
 			return false
 		}
 	}
-	l.Items = append(l.Items, r)
-	if s.limit <= 0 || len(l.Items) < s.limit {
+	s.held = append(s.held, r)
+	count := s.taken + len(s.held)
+	if s.limit <= 0 || count < s.limit {
 		return false
 	}
-	if s.denied && len(l.Items) == s.limit && isChallenge(&r) { // its retry may follow
+	if s.denied && count == s.limit && isChallenge(&r) { // its retry may follow
 		return false
 	}
-	l.Items = l.Items[:s.limit]
+	s.held = s.held[:s.limit-s.taken]
 	return true
+}
+
+// takeFinal removes and returns the held records that no later record can change.
+func (s *selection) takeFinal() []wire.AuditRecord {
+	count := len(s.held)
+	if s.denied {
+		count = max(0, count-heldDenials)
+	}
+	final := s.held[:count]
+	s.held = slices.Clone(s.held[count:])
+	s.taken += count
+	return final
 }
 
 func isChallenge(r *wire.AuditRecord) bool { return r.Code == string(wire.SignatureRequired) }
