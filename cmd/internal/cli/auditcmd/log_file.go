@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/json"
@@ -12,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
@@ -63,6 +65,47 @@ func (f *dumpFormat) warnings() (warnings []string) {
 	return warnings
 }
 
+// maxDumpLine limits one event of a dump, with any indentation. The largest events list a thousand
+// serial numbers, and have under 200 KB.
+const maxDumpLine = 4 << 20
+
+var errLongLine = fmt.Errorf("it has more than %d MiB, but a dump has one event on each line: write it with chancery log dump", maxDumpLine>>20)
+
+// A dumpDecoder splits a dump into JSON values, and never holds more than maxDumpLine of it.
+type dumpDecoder struct {
+	decoder *json.Decoder
+	input   *io.LimitedReader
+	limit   int64 // the offset at which input ends
+}
+
+func newDumpDecoder(name string, r io.Reader) (*dumpDecoder, error) {
+	text := bufio.NewReaderSize(r, 64<<10)
+	start, err := text.Peek(1 << 10)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, cmdutil.CheckFailedf("the dump cannot be read: %v", err)
+	}
+	if bytes.HasPrefix(bytes.TrimSpace(start), []byte("[")) {
+		if name == "-" {
+			name = "FILE"
+		}
+		return nil, cmdutil.CheckFailedf("the dump is one JSON array, but must have one event on each line: convert it with jq -c '.[]' %s > events.jsonl", shell.Quote(name))
+	}
+	input := &io.LimitedReader{R: text}
+	return &dumpDecoder{decoder: json.NewDecoder(input), input: input}, nil
+}
+
+// next returns io.EOF after the last value.
+func (d *dumpDecoder) next() (line json.RawMessage, err error) {
+	limit := d.decoder.InputOffset() + maxDumpLine
+	d.input.N += limit - d.limit
+	d.limit = limit
+	err = d.decoder.Decode(&line)
+	if err != nil && d.input.N == 0 { // the end of input is not that of the dump
+		return nil, errLongLine
+	}
+	return line, err
+}
+
 // readDump passes on each line of a dump whose readable event agrees with its hashed leaf. It returns a
 // warning for each field that only the leaves have.
 func readDump(s *cmdutil.Session, file string, each eventFunc) (warnings []string, _ error) {
@@ -72,11 +115,13 @@ func readDump(s *cmdutil.Session, file string, each eventFunc) (warnings []strin
 	}
 	defer f.Close()
 	format := &dumpFormat{current: s.IsSet("heads"), omits: map[string]bool{}} // older releases cannot write heads
-	d := json.NewDecoder(f)
+	d, err := newDumpDecoder(file, f)
+	if err != nil {
+		return nil, err
+	}
 	for n := 1; ; n++ {
-		var line json.RawMessage
 		var e wire.LogEntry
-		err := d.Decode(&line)
+		line, err := d.next()
 		if errors.Is(err, io.EOF) {
 			return format.warnings(), nil
 		} else if err == nil {

@@ -2,6 +2,7 @@ package auditcmd
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -94,8 +95,11 @@ type logResult struct {
 // A logSummary retains what log verify needs of a log of any size.
 type logSummary struct {
 	tree
-	key                   lifecycle.KeyID // "" selects no events
-	keyEvents, recoveries []*state.Leaf
+	recoveries []*state.Leaf
+
+	key       lifecycle.KeyID    // "" selects no events
+	keyLeaves cmdutil.TempBuffer // a JSON string for each; a strict key has an event for every signature
+	keyCount  int
 }
 
 func (l *logSummary) add(e *wire.LogEntry) error {
@@ -113,9 +117,59 @@ func (l *logSummary) add(e *wire.LogEntry) error {
 	if isRecovery {
 		l.recoveries = append(l.recoveries, leaf)
 	} else if leaf.Key == l.key {
-		l.keyEvents = append(l.keyEvents, leaf)
+		l.keyCount++
+		return json.NewEncoder(&l.keyLeaves).Encode(e.Leaf)
 	}
 	return nil
+}
+
+// print prints a successful result with the key's events, a page at a time.
+func (l *logSummary) print(s *cmdutil.Session, result *logResult) error {
+	stored, err := l.keyLeaves.Reader()
+	if err != nil {
+		return err
+	}
+	decoder := json.NewDecoder(stored)
+	pages := s.NewPagedView("events")
+	defer pages.Close()
+	for start := 0; ; start += wire.MaxListLimit {
+		leaves, err := decodeLeaves(decoder, min(wire.MaxListLimit, l.keyCount-start))
+		if err != nil {
+			return err
+		}
+		result.Events = l.events(leaves)
+		v := result.view()
+		if start > 0 { // the first page has the other fields
+			v = output.View{Value: result, Rows: v.Rows[len(v.Rows)-len(leaves):]}
+		}
+		isLast := start+len(leaves) == l.keyCount
+		switch {
+		case s.IsText(): // the summary precedes the later pages
+			err = s.Print(v)
+		case isLast:
+			err = pages.Print(v)
+		default:
+			err = pages.Add(v)
+		}
+		if err != nil || isLast {
+			return err
+		}
+	}
+}
+
+func decodeLeaves(decoder *json.Decoder, count int) ([]*state.Leaf, error) {
+	leaves := make([]*state.Leaf, count)
+	for i := range leaves {
+		var text string
+		err := decoder.Decode(&text)
+		if err != nil {
+			return nil, err
+		}
+		if leaves[i], err = state.ParseLeaf([]byte(text)); err != nil {
+			return nil, err
+		}
+	}
+	return leaves, nil
 }
 
 // events converts leaves. As in a node's responses, all IDs have the log's last epoch.
@@ -148,6 +202,7 @@ func verifyLog(s *cmdutil.Session) (err error) {
 		}
 	}
 	log := &logSummary{key: lifecycle.KeyID(s.String("key"))}
+	defer log.keyLeaves.Close()
 	result, err := log.read(s)
 	if err != nil {
 		return err
@@ -164,17 +219,17 @@ func verifyLog(s *cmdutil.Session) (err error) {
 		return errors.Join(s.Print(result.view()),
 			cmdutil.CheckFailedf("the root of %d events is %s, not %s: an event was changed, added or removed", result.Leaves, result.Root, result.Expected))
 	}
-	if log.key != "" && len(log.keyEvents) == 0 {
+	if log.key != "" && log.keyCount == 0 {
 		return wire.Errorf(wire.KeyNotFound, "the log has no events of key %q", log.key).WithHint("check the name, or omit --key")
 	}
-	result.OK, result.Events, result.Recoveries = true, log.events(log.keyEvents), log.events(log.recoveries)
+	result.OK, result.Recoveries = true, log.events(log.recoveries)
 	for _, e := range result.Recoveries {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("%s at %s: a recovery began epoch %s, and may have lost events before it", e.Kind, e.At, e.After))
 	}
 	for _, warning := range result.Warnings {
 		s.Notef("warning: %s", warning)
 	}
-	return s.Print(result.view())
+	return log.print(s, result)
 }
 
 // read reads the log from the source that the flags select.
