@@ -100,11 +100,16 @@ func (n *journalNode) populate(count int) (busy, rare uint64, err error) {
 
 func (n *journalNode) auditDir() string { return filepath.Join(n.configs[0].DataDir, "audit") }
 
+// adminEnv returns the environment in which the command line acts as the admin.
+func (c *cluster) adminEnv() []string {
+	return []string{"HOME=" + c.dir, "CHANCERY_ADDRS=" + c.configs[0].Advertise.API, "CHANCERY_CA=" + filepath.Join(c.dir, "ca.pem"),
+		"CHANCERY_CERT=" + filepath.Join(c.dir, "admin", "admin.crt"), "CHANCERY_CERT_KEY=" + filepath.Join(c.dir, "admin", "admin.key")}
+}
+
 // run runs the command line as the admin, and returns its JSON output.
 func (n *journalNode) run(args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(n.bench.ctx, n.bench.binary, append(args, "-o", "json")...)
-	cmd.Env = []string{"HOME=" + n.dir, "CHANCERY_ADDRS=" + n.configs[0].Advertise.API, "CHANCERY_CA=" + filepath.Join(n.dir, "ca.pem"),
-		"CHANCERY_CERT=" + filepath.Join(n.dir, "admin", "admin.crt"), "CHANCERY_CERT_KEY=" + filepath.Join(n.dir, "admin", "admin.key")}
+	cmd.Env = n.adminEnv()
 	out, err := cmd.Output()
 	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 		return nil, fmt.Errorf("chancery %v: %w: %s%s", args, err, failed.Stderr, out)

@@ -68,7 +68,7 @@ func exit(err error) {
 
 func run() error {
 	var o options
-	only := flag.String("only", "gate,driver,sign,sign-shared,apart,write,strict,fence,fail,issue,issue-shared,acme,pkistate,backup,signed,mldsa,devices,reject,fleet", "which groups to measure; fleet is fleet-verifiers,fleet-crl,fleet-routes; fleet-replace runs only if named")
+	only := flag.String("only", "gate,driver,sign,sign-shared,apart,write,strict,fence,fail,issue,issue-shared,acme,pkistate,backup,signed,mldsa,devices,reject,fleet", "which groups to measure; fleet is fleet-verifiers,fleet-crl,fleet-routes; fleet-replace, export and verify run only if named")
 	dir := flag.String("dir", "", "where the nodes live: the disk to measure; a temporary directory if empty")
 	flag.IntVar(&o.rounds, "rounds", 9, "rounds of each measurement")
 	flag.DurationVar(&o.each, "each", 500*time.Millisecond, "length of a round")
@@ -110,6 +110,7 @@ func run() error {
 		name string
 		run  func() error
 	}{{"gate", b.gate}, {"driver", b.driver}, {"sign", b.sign}, {"sign-shared", b.signShared}, {"apart", b.apart}, {"write", b.write}, {"strict", b.strict}, {"fence", b.fence}, {"fail", b.fail}, {"issue", b.issue}, {"issue-shared", b.issueShared}, {"acme", b.acme}, {"pkistate", b.pkiState}, {"backup", b.backups}, {"signed", b.signedChanges}, {"mldsa", b.signMLDSA}, {"devices", b.devices}, {"journal", b.journalGrowth}, {"history", b.historyGrowth},
+		{"export", b.auditExport}, {"verify", b.logVerify},
 		{"reject", b.onFleet("reject", (*fleet).rejections)},
 		{"fleet-verifiers", b.onFleet("verifiers", func(f *fleet) error { return f.followKey(f.revokeFollowedKey) })},
 		{"fleet-replace", b.onFleet("replace", func(f *fleet) error { return f.followKey(f.replaceFollowedKey) })},
