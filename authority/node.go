@@ -19,7 +19,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
-	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // JoinTokenTTL is the default lifetime of a join token.
@@ -407,9 +406,7 @@ func (s *Service) SetSettingsAndKit(ctx context.Context, req Request, ifMatch ui
 			if err := webhook.Check(w); err != nil {
 				return nil, nil, Refuse(state.Invalid, "chancery cluster show", "%v", err)
 			}
-			if w.Format != lifecycle.WebhookSlack && userinput.HasSlackURL(w.URL) {
-				warnings = append(warnings, "webhook "+w.Name+` has a Slack URL without "format": "slack", so approvals and exports show its secret: set the format, and replace the URL if others have seen it`)
-			}
+			warnings = append(warnings, webhook.Warnings(w)...)
 		}
 		warnings = append(warnings, health.LeaderRegionWarnings(v, settings.LeaderRegions)...)
 		if b := settings.Backup; b != nil {

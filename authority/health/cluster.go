@@ -9,6 +9,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // recoveryUnconfirmed reports that keys wait after a recovery. That is the cause of every
@@ -147,6 +148,25 @@ func (p *problems) webhooks() {
 		}
 		p.add(warning, codeWebhookBehind, w.Name, "fix the receiver, which then gets the missed events; to skip them, remove the webhook from the settings and add it again",
 			"webhook %s fails since %s: %s; up to %d events wait for it", w.Name, d.FailingSince, d.Why, waiting)
+	}
+}
+
+// skippedProblem is how long a skipped message is reported as a problem.
+const skippedProblem = lifecycle.Day
+
+// skippedMessages reports chat webhooks that have lost an event or a reminder.
+func (p *problems) skippedMessages() {
+	for _, w := range p.View.Cluster().Settings.Webhooks {
+		d := p.View.Delivery(w.Name)
+		if d == nil || d.Skipped == nil || p.Now >= d.Skipped.At.Add(skippedProblem) {
+			continue
+		}
+		s := d.Skipped
+		hint := "the reminder is sent again when it is next due; check the chat server's limits and filters"
+		if state.CheckEventKind(s.Kind) == nil {
+			hint = "chancery events --kind " + s.Kind
+		}
+		p.add(warning, codeWebhookSkipped, w.Name, hint, "webhook %s skipped %s at %s, because %s; %d skipped in total", w.Name, s.Kind, s.At, s.Why, s.Count)
 	}
 }
 

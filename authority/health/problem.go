@@ -76,6 +76,7 @@ const (
 	codeFenceOpen           Code = "fence_open"
 	codeGlassBroken         Code = "glass_broken"
 	codeWebhookBehind       Code = "webhook_behind"
+	codeWebhookSkipped      Code = "webhook_skipped"
 	codeCheckpointOld       Code = "checkpoint_old"
 	codeCertificatesEnding  Code = "certificates_ending"
 	codeRotationOverdue     Code = "rotation_overdue"

@@ -184,6 +184,8 @@ var ruleCases = []ruleCase{
 	{"glass_broken", nil, func(w *world) { breakGlass(w); w.pass(day) }},
 	{"webhook_behind", warns(cluster, "chat", "status 502"), failWebhook(time.Minute)},
 	{"webhook_behind", nil, failWebhook(59 * time.Second)},
+	{"webhook_skipped", warns(cluster, "chat", "invalid_blocks"), skipMessage(23 * time.Hour)},
+	{"webhook_skipped", nil, skipMessage(day)},
 	{"credential_expiring", warns(cluster, "", "expires in 29d0h"), clientCertificate(365*day, 29*day)},
 	{"credential_expiring", nil, clientCertificate(365*day, 31*day)},
 	{"credential_expiring", nil, clientCertificate(7*day, 3*day)},
@@ -471,6 +473,17 @@ func failWebhook(since time.Duration) func(*world) {
 		})
 		w.doAsSystem(&command.NoteDelivered{Items: []command.Delivered{{Webhook: "chat", After: w.View().Delivery("chat").After, Why: "status 502"}}})
 		w.pass(since)
+	}
+}
+
+func skipMessage(ago time.Duration) func(*world) {
+	return func(w *world) {
+		w.set(func(s *lifecycle.Settings) {
+			s.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "https://127.0.0.1/hook", Kinds: []string{"key"}, Format: lifecycle.WebhookSlack}}
+		})
+		skipped := &lifecycle.SkippedMessages{Count: 1, At: w.Clock().At(), Kind: "key.revoked", Why: "it answered 400 (invalid_blocks)"}
+		w.doAsSystem(&command.NoteDelivered{Items: []command.Delivered{{Webhook: "chat", Skipped: skipped}}})
+		w.pass(ago)
 	}
 }
 

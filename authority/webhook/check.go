@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 
@@ -32,6 +33,32 @@ func Check(w lifecycle.Webhook) error {
 	}
 	if w.Notice != 0 && !slices.ContainsFunc(reminder.Topics, func(t reminder.Topic) bool { return t.WantedBy(&w) }) {
 		return fmt.Errorf("webhook %s: notice applies only to reminders: set format to %q, and add %q to kinds", w.Name, lifecycle.WebhookSlack, reminder.Group)
+	}
+	return nil
+}
+
+// Warnings returns the likely mistakes in a webhook that has passed Check.
+func Warnings(w lifecycle.Webhook) []string {
+	if w.Format != lifecycle.WebhookSlack {
+		if userinput.HasSlackURL(w.URL) {
+			return []string{"webhook " + w.Name + ` has a Slack URL without "format": "slack", so approvals and exports show its secret: set the format, and replace the URL if others have seen it`}
+		}
+		return nil
+	}
+	u, err := parse(w.URL)
+	if err != nil {
+		return nil
+	}
+	hostIn := func(domains ...string) bool {
+		return slices.ContainsFunc(domains, func(domain string) bool { return strings.HasSuffix("."+strings.ToLower(u.Hostname()), "."+domain) })
+	}
+	switch {
+	case hostIn("chat.googleapis.com"):
+		return []string{"webhook " + w.Name + " leads to Google Chat, which refuses Slack's format: use Slack, Mattermost or Discord"}
+	case hostIn("webhook.office.com", "logic.azure.com", "api.powerplatform.com"):
+		return []string{"webhook " + w.Name + " seems to lead to Microsoft Teams, which can accept Slack's format and then drop the message without an error: use Slack, Mattermost or Discord"}
+	case hostIn("discord.com", "discordapp.com") && path.Base(u.Path) != "slack":
+		return []string{"webhook " + w.Name + " leads to Discord, which requires /slack at the end of the URL's path"}
 	}
 	return nil
 }

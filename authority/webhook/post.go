@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -21,7 +22,7 @@ import (
 const (
 	attemptTime    = 10 * time.Second // a receiver that needs longer should answer first and work afterwards
 	dialTime       = 5 * time.Second
-	maxAnswerBytes = 4 << 10 // read and ignored, so that the connection can be used again
+	maxAnswerBytes = 4 << 10 // enough for an error code, and usually to keep the connection usable
 )
 
 // contentType is the media type of a compact JWS (RFC 7515, section 9.2.1).
@@ -71,10 +72,10 @@ func post(ctx context.Context, c *http.Client, to, mediaType, body string) error
 		if what, ok := errors.AsType[*url.Error](err); ok { // its text contains the whole URL, which may include a secret
 			err = what.Err
 		}
-		return withoutPath(err, req.URL)
+		return withoutResponse(err, req.URL)
 	}
 	defer resp.Body.Close()
-	_, _ = io.CopyN(io.Discard, resp.Body, maxAnswerBytes) // only to keep the connection usable
+	answer, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes)) // the status alone decides the outcome
 	switch {
 	case resp.StatusCode >= 200 && resp.StatusCode < 300:
 		return nil
@@ -82,21 +83,35 @@ func post(ctx context.Context, c *http.Client, to, mediaType, body string) error
 		return fmt.Errorf("it answered %d, and redirects are not followed: set the url it redirects to", resp.StatusCode)
 	}
 	seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 32) // 0 if it is missing
-	return &statusError{resp.StatusCode, time.Duration(seconds) * time.Second}
+	return &statusError{status: resp.StatusCode, code: errorCode(answer, req.URL), retryAfter: time.Duration(seconds) * time.Second}
 }
 
 // statusError is a response that refuses a request.
 type statusError struct {
 	status     int
+	code       string // the result of errorCode
 	retryAfter time.Duration
 }
 
-func (e *statusError) Error() string { return fmt.Sprintf("it answered %d", e.status) }
+func (e *statusError) Error() string {
+	if e.code == "" {
+		return fmt.Sprintf("it answered %d", e.status)
+	}
+	return fmt.Sprintf("it answered %d (%s)", e.status, e.code)
+}
 
-// withoutPath removes a URL's path and query from err. The errors of net/http quote malformed responses,
-// which may echo them.
-func withoutPath(err error, u *url.URL) error {
-	text := err.Error()
+// refusesContent reports whether err is a response that may be due to the size or content of the request.
+func refusesContent(err error) bool {
+	e, ok := errors.AsType[*statusError](err)
+	return ok && (e.status == http.StatusBadRequest || e.status == http.StatusRequestEntityTooLarge)
+}
+
+var quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+
+// withoutResponse removes quoted text, and a URL's path and query, from err. The errors of net/http quote
+// malformed responses, which may echo the URL or come from an internal service.
+func withoutResponse(err error, u *url.URL) error {
+	text := quotedText.ReplaceAllString(err.Error(), `"..."`)
 	for _, secret := range []string{u.EscapedPath(), u.RawQuery} {
 		if len(secret) > 1 {
 			text = strings.ReplaceAll(text, secret, "#redacted")

@@ -27,10 +27,10 @@ func (r *slackRunner) sendReminders(ctx context.Context) error {
 		}
 		switch {
 		case !summary.Empty() && !summary.AlreadySent(&r.hook, last, now) && !topic.MayWait(&r.hook, &summary, last, now):
-			if err := r.post(ctx, reminderMessage(v, &r.hook, topic, summary, now)); err != nil {
+			if err := r.deliver(ctx, v, reminderParagraph(v, &r.hook, topic, summary, now)); err != nil {
 				return err
 			}
-			r.sender.Sent.Add(1)
+			r.advance(r.progress.after) // to count a skipped reminder
 			r.progress.setReminder(lifecycle.SentReminder{Kind: last.Kind, At: now, Digest: summary.Digest})
 		case summary.Empty() && last.Digest != 0: // the same list counts as a change if it returns
 			r.progress.setReminder(lifecycle.SentReminder{Kind: last.Kind, At: last.At})

@@ -39,6 +39,9 @@ func (s *Sender) start(ctx context.Context, w lifecycle.Webhook, d *lifecycle.De
 	if d.Reminders != nil {
 		r.progress.reminders = slices.Clone(d.Reminders.Last)
 	}
+	if d.Skipped != nil {
+		r.progress.skipped = *d.Skipped
+	}
 	go func() {
 		defer close(r.done)
 		r.run(ctx)
@@ -61,7 +64,7 @@ func (r *runner) run(ctx context.Context) {
 	defer c.CloseIdleConnections()
 	r.client = c
 	if r.hook.Format == lifecycle.WebhookSlack {
-		(&slackRunner{runner: r}).run(ctx)
+		(&slackRunner{runner: r, refused: map[string]error{}}).run(ctx)
 		return
 	}
 	l := r.sender.config.Ledger
@@ -193,9 +196,13 @@ func (r *runner) reachedEnd(v *state.View, next, index uint64) {
 
 func (r *runner) noteSent(index uint64) {
 	r.sender.Sent.Add(1)
-	r.progress.mu.Lock()
-	defer r.progress.mu.Unlock()
-	r.progress.sent, r.progress.why = index, ""
+	r.progress.setSent(index)
+}
+
+func (p *progress) setSent(index uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sent, p.why = index, ""
 }
 
 // maxWhy keeps the reason in one line of a status answer.

@@ -51,8 +51,9 @@ type Config struct {
 
 // Sender sends events while this node leads.
 type Sender struct {
-	Sent   atomic.Uint64 // events that arrived
-	Failed atomic.Uint64 // failed attempts
+	Sent    atomic.Uint64 // events that arrived
+	Failed  atomic.Uint64 // failed attempts
+	Skipped atomic.Uint64 // events and reminders that a chat server refused for good
 
 	config  Config
 	runners map[string]*runner // by name; only Run uses it
@@ -132,8 +133,10 @@ func (s *Sender) recordProgress(ctx context.Context, v *state.View, term uint64)
 			continue
 		}
 		reminders := r.progress.unrecordedReminders(d)
-		if after, why, worth := r.progress.since(d); worth || reminders != nil {
-			items = append(items, command.Delivered{Webhook: w.Name, After: after, Why: why, Reminders: reminders})
+		item, worth := r.progress.since(d, v.Cluster().Format)
+		item.Reminders = reminders
+		if worth || reminders != nil {
+			items = append(items, item)
 		}
 	}
 	for chunk := range slices.Chunk(items, lifecycle.MaxWebhooks) {
@@ -163,6 +166,7 @@ type progress struct {
 	why   string
 
 	reminders []lifecycle.SentReminder
+	skipped   lifecycle.SkippedMessages
 }
 
 // worthNoting is how many entries without events for the webhook may be read again after a
@@ -170,9 +174,14 @@ type progress struct {
 const worthNoting = 10_000
 
 // since returns what has changed since d, and whether it is worth a log entry.
-func (p *progress) since(d *lifecycle.Delivery) (after uint64, why string, worth bool) {
+func (p *progress) since(d *lifecycle.Delivery, format uint64) (item command.Delivered, worth bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	after = max(p.after, d.After)
-	return after, p.why, p.why != d.Why || after > d.After && p.sent > d.After || after > d.After+worthNoting
+	item = command.Delivered{Webhook: d.Webhook, After: max(p.after, d.After), Why: p.why}
+	skippedMore := p.skipped.Count > 0 && (d.Skipped == nil || p.skipped.Count > d.Skipped.Count)
+	if skippedMore && format >= command.Format9 {
+		item.Skipped = new(p.skipped)
+	}
+	sentMore := item.After > d.After && p.sent > d.After
+	return item, p.why != d.Why || sentMore || item.Skipped != nil || item.After > d.After+worthNoting
 }

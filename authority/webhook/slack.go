@@ -22,9 +22,15 @@ const (
 // slackRunner sends the events and reminders of a Slack webhook.
 type slackRunner struct {
 	*runner
-	unsent    []string  // the remaining messages of the current batch
+	unsent    []message // the remaining messages of the current batch
 	batchEnd  uint64    // its last log entry
 	notBefore time.Time // when the rate limit allows the next request
+
+	// refused holds the texts that the server has refused for the current event or reminder, so that a retry
+	// after another failure, such as a rate limit, continues with the next one.
+	refused map[string]error
+	// skipped is what has been skipped since the last call of advance.
+	skipped lifecycle.SkippedMessages
 }
 
 // run polls until ctx ends, so that a burst of events becomes one batch.
@@ -78,14 +84,76 @@ func (r *slackRunner) sendEvents(ctx context.Context) error {
 		}
 		r.batchEnd = end
 	}
-	for ; len(r.unsent) > 0; r.unsent = r.unsent[1:] {
-		if err := r.post(ctx, r.unsent[0]); err != nil {
+	for len(r.unsent) > 0 {
+		m := r.unsent[0]
+		var err error
+		if len(m) == 1 {
+			err = r.deliver(ctx, v, m[0])
+		} else {
+			err = r.post(ctx, m.text(v))
+			if refusesContent(err) {
+				r.unsent = slices.Replace(r.unsent, 0, 1, m[:len(m)/2], m[len(m)/2:])
+				continue
+			}
+			if err == nil {
+				r.sender.Sent.Add(1)
+			}
+		}
+		if err != nil {
 			return err
 		}
-		r.noteSent(r.batchEnd)
+		r.unsent = r.unsent[1:]
+		r.progress.setSent(r.batchEnd)
 	}
-	r.skipTo(r.batchEnd)
+	r.advance(r.batchEnd)
 	return nil
+}
+
+// deliver sends one paragraph in the longest form that the server accepts, or skips it. It fails if the server
+// refuses even the notice of that, as Mattermost does for a deleted webhook: skipping would then lose every event.
+func (r *slackRunner) deliver(ctx context.Context, v *state.View, p paragraph) error {
+	full, short := heading(v)+p.full, heading(v)+p.short
+	maps.DeleteFunc(r.refused, func(text string, _ error) bool { return text != full && text != short })
+	for _, text := range []string{full, short} {
+		if r.refused[text] != nil {
+			continue
+		}
+		err := r.post(ctx, text)
+		if refusesContent(err) {
+			r.refused[text] = err
+			continue
+		}
+		if err == nil {
+			r.sender.Sent.Add(1)
+			clear(r.refused)
+		}
+		return err
+	}
+	cause := r.refused[short]
+	err := r.post(ctx, skipNotice())
+	if err == nil || refusesContent(err) {
+		clear(r.refused)
+	}
+	if err != nil {
+		return err
+	}
+	r.sender.config.Log.Error("skipped a message that a chat server refuses", "webhook", r.hook.Name, "kind", p.kind, "index", p.index, "count", p.count, "err", cause)
+	r.sender.Skipped.Add(p.count)
+	r.skipped = lifecycle.SkippedMessages{Count: r.skipped.Count + p.count, At: r.now(), Kind: p.kind, Why: cause.Error()}
+	return nil
+}
+
+// advance marks the entries up to index as done, and counts what was skipped. Both change together, so that a
+// new leader, which repeats an unfinished batch, neither misses a skipped event nor counts it twice.
+func (r *slackRunner) advance(index uint64) {
+	r.progress.mu.Lock()
+	defer r.progress.mu.Unlock()
+	r.progress.after = max(r.progress.after, index)
+	if r.skipped.Count > 0 {
+		r.skipped.Count += r.progress.skipped.Count
+		r.progress.skipped = r.skipped
+		r.skipped = lifecycle.SkippedMessages{}
+	}
 }
 
 // readBatch returns the next events of the webhook's kinds, and the last entry that it has read. It never
@@ -115,8 +183,8 @@ func (r *slackRunner) readBatch(v *state.View) (leaves []*state.Leaf, end uint64
 
 // summarize returns the messages for a batch. The limit applies to each kind, so that routine events
 // cannot crowd out a revocation.
-func (r *slackRunner) summarize(v *state.View, leaves []*state.Leaf) ([]string, error) {
-	var paragraphs []string
+func (r *slackRunner) summarize(v *state.View, leaves []*state.Leaf) ([]message, error) {
+	var paragraphs []paragraph
 	counts := map[string]int{}
 	for _, l := range leaves {
 		items, err := subjects(v, &r.hook, l)
@@ -132,7 +200,7 @@ func (r *slackRunner) summarize(v *state.View, leaves []*state.Leaf) ([]string, 
 	}
 	for _, kind := range slices.Sorted(maps.Keys(counts)) {
 		if more := counts[kind] - maxEventsOfKind; more > 0 {
-			paragraphs = append(paragraphs, line("And %d more: %s", more, listCommand(kind)))
+			paragraphs = append(paragraphs, moreParagraph(kind, more))
 		}
 	}
 	return pack(v, paragraphs), nil

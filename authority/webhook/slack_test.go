@@ -20,14 +20,15 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// slack is an incoming webhook that fails the test if a message exceeds Slack's limits, or could
+// slack is an incoming webhook that fails the test if a message exceeds Discord's limit, or could
 // contain a mention or a link.
 type slack struct {
 	t   *testing.T
 	url string
 
 	mu       sync.Mutex
-	refuse   http.HandlerFunc // if set, it handles the requests
+	refuse   http.HandlerFunc               // if set, it handles the requests
+	filter   func(text string) (status int) // if set, it refuses the messages for which it does not return 200
 	requests []time.Time
 	messages []string
 }
@@ -40,7 +41,10 @@ func newSlack(t *testing.T) *slack {
 	return s
 }
 
-var escapedText = regexp.MustCompile("^([^<>&`]|&amp;|&lt;|&gt;)+$")
+var (
+	escapedText    = regexp.MustCompile("^```\n([^<>&`]|&amp;|&lt;|&gt;)+\n```$")
+	discordMention = regexp.MustCompile("@everyone|@here|&lt;@")
+)
 
 func (s *slack) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var m struct {
@@ -67,8 +71,8 @@ func (s *slack) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case m.Mrkdwn, m.UnfurlLinks, m.UnfurlMedia, m.Parse != "none", !block.Verbatim:
 		s.t.Errorf("Slack would parse %+v", m)
-	case len(block.Text) > 3000, block.Text != "```\n"+m.Text+"```", !escapedText.MatchString(m.Text):
-		s.t.Errorf("too long, or not escaped: %s", block.Text)
+	case len(m.Text) > 2000, block.Text != m.Text, !escapedText.MatchString(m.Text), discordMention.MatchString(m.Text):
+		s.t.Errorf("too long, or not escaped: %s", m.Text)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -76,6 +80,12 @@ func (s *slack) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.refuse != nil {
 		s.refuse(w, r)
 		return
+	}
+	if s.filter != nil {
+		if status := s.filter(m.Text); status != http.StatusOK {
+			http.Error(w, "invalid_blocks", status)
+			return
+		}
 	}
 	s.messages = append(s.messages, m.Text)
 }
@@ -154,7 +164,7 @@ func TestSlackEscapesAndSummarizes(t *testing.T) {
 	s := newSlack(t)
 	f.hooks(s.hook("chat", "key.created", "token.created", "reminder"))
 	for i := range 30 {
-		f.key(fmt.Sprint("key-", i), "``` <!channel> @here <http://localhost|é> "+strings.Repeat("&", 500))
+		f.key(fmt.Sprint("key-", i), "``` <!channel> @here x@everyone <@1> <http://localhost|é> "+strings.Repeat("&", 500))
 	}
 	f.events(0, 1)
 	f.start()

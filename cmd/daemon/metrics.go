@@ -21,6 +21,7 @@ func (d *Daemon) registerMetrics() {
 	counter("publish_statements_total", "Number of status responses that this node has signed. A response reports whether a key is revoked, or which of its versions verifiers should trust.", func() float64 { return float64(d.attestor.Signed.Load()) })
 	counter("webhook_sent_total", "Events delivered to webhooks by this node.", func() float64 { return float64(d.webhooks.Sent.Load()) })
 	counter("webhook_failed_total", "Failed webhook deliveries from this node.", func() float64 { return float64(d.webhooks.Failed.Load()) })
+	counter("webhook_skipped_total", "Events and reminders that this node skipped, because a chat server refused them.", func() float64 { return float64(d.webhooks.Skipped.Load()) })
 	gauge("webhook_failing", "Webhooks whose deliveries are failing, cluster-wide.", func() float64 { return float64(failingWebhooks(d.node.View())) })
 	gauge("publish_status_key_ok", "1 if this node has a valid certificate for signing revocation status responses.", func() float64 {
 		_, _, ok := d.attestor.Ready(time.Now())

@@ -16,6 +16,9 @@ type Delivered struct {
 
 	// Reminders replaces the stored ones unless it is nil. From Format 8 on.
 	Reminders *lifecycle.SentReminders `cbor:"4,keyasint,omitempty"`
+
+	// Skipped replaces the stored record unless it is nil. From Format 9 on.
+	Skipped *lifecycle.SkippedMessages `cbor:"5,keyasint,omitempty"`
 }
 
 // NoteDelivered records the positions of webhooks, so that the next leader continues there.
@@ -32,7 +35,7 @@ func (c *NoteDelivered) Check() error {
 		return fmt.Errorf("no webhooks")
 	}
 	for _, i := range c.Items {
-		if err := cmp.Or(lifecycle.CheckName("webhook", i.Webhook), text("why", i.Why, false), checkReminders(i.Reminders)); err != nil {
+		if err := cmp.Or(lifecycle.CheckName("webhook", i.Webhook), text("why", i.Why, false), checkReminders(i.Reminders), checkSkipped(i.Skipped)); err != nil {
 			return err
 		}
 	}
@@ -40,7 +43,16 @@ func (c *NoteDelivered) Check() error {
 }
 
 func (c *NoteDelivered) format() uint64 {
-	return format8If(slices.ContainsFunc(c.Items, func(i Delivered) bool { return i.Reminders != nil }))
+	hasReminders := slices.ContainsFunc(c.Items, func(i Delivered) bool { return i.Reminders != nil })
+	hasSkipped := slices.ContainsFunc(c.Items, func(i Delivered) bool { return i.Skipped != nil })
+	return max(format8If(hasReminders), format9If(hasSkipped))
+}
+
+func checkSkipped(s *lifecycle.SkippedMessages) error {
+	if s == nil {
+		return nil
+	}
+	return cmp.Or(text("kind of skipped message", s.Kind, true), text("why", s.Why, true))
 }
 
 const maxReminderKinds = 32

@@ -66,6 +66,17 @@ type Delivery struct {
 
 	// Reminders is nil until one is sent with the webhook's current settings. From Format 8 on.
 	Reminders *SentReminders `cbor:"7,keyasint,omitempty"`
+
+	// Skipped is nil until the receiver has refused an event or a reminder for good. From Format 9 on.
+	Skipped *SkippedMessages `cbor:"8,keyasint,omitempty"`
+}
+
+// SkippedMessages counts the events and reminders that a chat server has refused, and describes the last one.
+type SkippedMessages struct {
+	Count uint64  `cbor:"1,keyasint"` // since the webhook was added
+	At    Instant `cbor:"2,keyasint"`
+	Kind  string  `cbor:"3,keyasint"`
+	Why   string  `cbor:"4,keyasint"`
 }
 
 // SentReminders records the last reminder of each kind, so that a new leader does not repeat it.
