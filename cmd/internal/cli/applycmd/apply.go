@@ -2,9 +2,6 @@
 package applycmd
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/chancery-project/chancery/client"
@@ -12,7 +9,6 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/manifest"
 	"github.com/chancery-project/chancery/fsm/sshsig"
-	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -79,33 +75,11 @@ func readFile(s *cmdutil.Session, name string) (*manifest.File, error) {
 	if err != nil {
 		return nil, cmdutil.AsUsageError(err)
 	}
-	file, err := manifest.Parse(name, data, func(ref string) ([]byte, error) {
-		if !filepath.IsAbs(ref) {
-			ref = filepath.Join(filepath.Dir(name), ref)
-		}
-		return readRegularFile(ref)
-	})
+	file, err := manifest.Parse(name, data, manifest.FileReader(name))
 	if err != nil {
 		return nil, cmdutil.Usagef("%v", err)
 	}
 	return file, nil
-}
-
-// readRegularFile reads a public key or certificate. It rejects pipes and devices, which could block.
-func readRegularFile(name string) ([]byte, error) {
-	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is not a regular file", name)
-	}
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, userinput.Unopened(name, err)
-	}
-	defer f.Close()
-	data, err := userinput.Read(name, f, userinput.MaxCertificateFile)
-	if err != nil {
-		return nil, err
-	}
-	return userinput.Normalize(name, data)
 }
 
 func makePlan(s *cmdutil.Session, file *manifest.File) (*manifest.Plan, error) {
@@ -118,7 +92,7 @@ func makePlan(s *cmdutil.Session, file *manifest.File) (*manifest.Plan, error) {
 		return nil, err
 	}
 	// Without the hash, the plan protects all of the caller's certificates.
-	if data, err := readRegularFile(s.Profile.Cert); err == nil {
+	if data, err := manifest.ReadRegularFile(s.Profile.Cert); err == nil {
 		state.Caller.Cert, _ = manifest.CertificateHash(s.Profile.Cert, data)
 	}
 	plan, err := manifest.NewPlan(file, state, manifest.Options{

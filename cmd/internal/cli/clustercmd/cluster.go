@@ -225,7 +225,8 @@ func newCmdClusterSet() *cmdutil.Command {
 		Summary: "change cluster settings",
 		Description: `
 			With --file, list only the settings that you want to change. You can also pass an edited
-			copy of the output of 'chancery cluster show'.
+			copy of the output of 'chancery cluster show'. A webhook's ca and a backup recipient can be
+			file names, relative to that file.
 
 			To remove approvals, backup, break_glass, public_url, public_urls, region_urls, tls_issuer,
 			tls_names, vault_mounts or webhooks, pass the value 'none', as in backup=none. An empty value
@@ -271,6 +272,9 @@ func setCluster(s *cmdutil.Session) error {
 	}
 	if len(changes) == 0 {
 		return cmdutil.Usagef("chancery cluster set needs NAME=VALUE, or --file with settings")
+	}
+	if err := inlineFiles(changes, s.String("file")); err != nil {
+		return cmdutil.Usagef("%v", err)
 	}
 	c, err := s.Client()
 	if err != nil {

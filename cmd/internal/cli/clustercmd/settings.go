@@ -4,9 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/manifest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // A Setting documents a cluster setting for help and the reference.
@@ -54,6 +57,33 @@ func checkNullOwners(changes map[string]any) error {
 	for _, w := range settings.Webhooks {
 		if string(w.Owners) == "null" {
 			return cmdutil.EmptyError("the owners of a webhook", "list the owners, or remove the field")
+		}
+	}
+	return nil
+}
+
+// inlineFiles replaces the file names in the changed settings, which are relative to file.
+func inlineFiles(changes map[string]any, file string) error {
+	for name, value := range changes {
+		isWebhooks := strings.EqualFold(name, "webhooks") // JSON matches names in any case
+		if !isWebhooks && !strings.EqualFold(name, "backup") {
+			continue
+		}
+		encoded, err := json.Marshal(map[string]any{name: value})
+		if err != nil {
+			return fmt.Errorf("encode the settings: %w", err)
+		}
+		var settings lifecycle.Settings
+		if err := userinput.JSON("the command line", encoded, &settings); err != nil {
+			return err
+		}
+		if err := manifest.InlineFiles(&settings, manifest.FileReader(file)); err != nil {
+			return err
+		}
+		if isWebhooks {
+			changes[name] = settings.Webhooks
+		} else {
+			changes[name] = settings.Backup
 		}
 	}
 	return nil
