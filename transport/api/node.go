@@ -265,7 +265,11 @@ func (c *call) setCluster(req authority.Request, in *wire.SetCluster) (any, erro
 		return nil, err
 	}
 	req.Comment = in.Comment
+	before := c.Service.View()
 	r, err := c.Service.SetSettingsAndKit(c.r.Context(), req, revision, in.Kit, func(lifecycle.Settings) (lifecycle.Settings, error) { return in.Settings, nil })
+	if err == nil {
+		r.Warnings = append(r.Warnings, c.missedOwnerWarnings(before, in.Settings)...)
+	}
 	return c.reachable(c.operation(requested{comment: in.Comment}, r, err))
 }
 

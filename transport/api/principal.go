@@ -2,7 +2,6 @@ package api
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -231,32 +229,6 @@ func (c *call) revokePrincipal(req authority.Request, _ *nothing) (any, error) {
 	r, err := c.Service.RevokePrincipal(c.r.Context(), req, c.name())
 	r.Warnings = append(r.Warnings, proposedReportWarnings(lost.before, c.name(), lost.sources)...)
 	return c.revocation(requested{subject: c.name()}, r, err, lost)
-}
-
-// maxOwnedKeys is how many keys of one owner a warning lists.
-const maxOwnedKeys = 20
-
-// describeOwnedKeys lists the readable keys that a revoked principal may own. Owners are free text and
-// often email addresses, so it also matches the part before an @.
-func (c *call) describeOwnedKeys(op *wire.Operation, v *state.View, principal string) {
-	caller := v.Principal(c.caller.Principal)
-	owned := map[string][]string{}
-	v.EachKey("", func(k *lifecycle.Key) bool {
-		mailbox, _, _ := strings.Cut(k.Owner, "@")
-		if strings.EqualFold(mailbox, principal) && access.Decide(caller, access.KeyRead, k.ID).Allowed {
-			owned[k.Owner] = append(owned[k.Owner], string(k.ID))
-		}
-		return true
-	})
-	for _, owner := range slices.Sorted(maps.Keys(owned)) {
-		keys := owned[owner]
-		list := strings.Join(keys[:min(len(keys), maxOwnedKeys)], ", ")
-		if len(keys) > maxOwnedKeys {
-			list += fmt.Sprintf(" and %d more", len(keys)-maxOwnedKeys)
-		}
-		op.Warnings = append(op.Warnings, fmt.Sprintf("%s still owns these keys: %s; to hand them over: chancery key reassign --from %s --to OWNER",
-			owner, list, shell.Quote(owner)))
-	}
 }
 
 func tokenView(t *lifecycle.Token) wire.Token {

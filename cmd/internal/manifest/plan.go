@@ -84,6 +84,7 @@ func NewPlan(f *File, s *State, opts Options) (*Plan, error) {
 		p.plan.Warnf("the cluster was recovered, and new keys cannot sign until an admin runs chancery cluster confirm-recovery")
 	}
 
+	p.warnOfHiddenBlanks()
 	p.planSettings()
 	p.planIDPs()
 	p.planProfiles()

@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
@@ -24,7 +26,8 @@ func newCmdKeyReassign() *cmdutil.Command {
 			Each key and issuer that you can read gets an ordinary policy change, with the same
 			permissions and approval rules as 'chancery key policy set'. The command continues after a
 			refusal. It exits with 1 if a change was refused, and otherwise with 6 if one awaits approval.
-			You can run it again for the remaining keys.`,
+			You can run it again for the remaining keys. It warns about other spellings of the owner, such
+			as another letter case, and leaves their keys unchanged.`,
 		Examples: []string{"chancery key reassign --from carol@example.com --to platform@example.com --comment 'Carol has left'"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("from", "select the keys whose owner is exactly `OWNER`").Required(),
@@ -65,11 +68,14 @@ func runKeyReassign(s *cmdutil.Session) error {
 	case s.RequestID() != "":
 		return cmdutil.Usagef("key reassign does not support --request-id: you can safely run the command again")
 	}
-	keys, err := cmdutil.ListAll(s, (*client.Client).Keys, client.Query(wire.QueryOwner, from), client.Consistency(wire.Linearizable))
+	keys, err := cmdutil.ListAll(s, (*client.Client).Keys, client.Consistency(wire.Linearizable))
 	if err != nil {
 		return err
 	}
+	similar := similarOwnerWarnings(keys.Items, from, s.String("to"))
+	keys.Items = slices.DeleteFunc(keys.Items, func(k wire.KeySummary) bool { return k.Owner != from })
 	if len(keys.Items) == 0 {
+		s.WarnAlways(similar)
 		return wire.Errorf(wire.NotFound, "no key that you can read has the owner %q", from).WithHint("chancery key list")
 	}
 	proposals, err := cmdutil.Call(s, (*client.Client).Proposals, client.Page(wire.MaxListLimit, ""))
@@ -77,7 +83,8 @@ func runKeyReassign(s *cmdutil.Session) error {
 		return err
 	}
 	s.NoTimeout() // each key has its own time limit
-	results := wire.List[reassignment]{Warnings: keys.Warnings}
+	s.Warn(similar)
+	results := wire.List[reassignment]{Warnings: slices.Concat(keys.Warnings, similar)}
 	var outage error
 	for _, k := range keys.Items {
 		r := reassignment{Key: k.Name, Result: reassignSkipped}
@@ -104,6 +111,22 @@ func runKeyReassign(s *cmdutil.Session) error {
 		v.Summary.Status = output.Warning
 	}
 	return errors.Join(s.Print(v), reassignError(counts, outage))
+}
+
+// similarOwnerWarnings returns a warning for each other spelling of from, because its keys are not reassigned.
+func similarOwnerWarnings(keys []wire.KeySummary, from, to string) (warnings []string) {
+	counts := map[string]int{}
+	for _, k := range keys {
+		counts[k.Owner]++
+	}
+	spelling := report.SpellingOf(from)
+	for _, owner := range output.SortedKeys(counts) {
+		if owner != from && owner != to && spelling.Resembles(report.SpellingOf(owner)) {
+			warnings = append(warnings, fmt.Sprintf("the similar owner %q still has %s; to include that owner: chancery key reassign --from %s --to %s",
+				owner, output.Count(counts[owner], "key"), shell.Quote(owner), shell.Quote(to)))
+		}
+	}
+	return warnings
 }
 
 func reassignError(counts map[reassignResult]int, outage error) error {
