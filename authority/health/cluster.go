@@ -166,7 +166,7 @@ func (p *problems) skippedMessages() {
 		if state.CheckEventKind(s.Kind) == nil {
 			hint = "chancery events --kind " + s.Kind
 		}
-		p.add(warning, codeWebhookSkipped, w.Name, hint, "webhook %s skipped %s at %s, because %s; %d skipped in total", w.Name, s.Kind, s.At, s.Why, s.Count)
+		p.add(warning, codeWebhookSkipped, w.Name, hint, "webhook %s skipped %s at %s, because %s; %d skipped in total, each logged by the leader", w.Name, s.Kind, s.At, s.Why, s.Count)
 	}
 }
 
