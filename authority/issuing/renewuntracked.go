@@ -11,8 +11,27 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// UntrackedRenewalRule explains why a certificate's key alone cannot renew it.
-const UntrackedRenewalRule = "the cluster has no record of this certificate, so renewing it requires a caller who may request its names"
+const (
+	noRecord    = "the cluster has no record of this certificate"
+	needsCaller = ", so renewing it requires a caller who may request its names"
+
+	// UntrackedRenewalRule explains why a certificate's key alone cannot renew it.
+	UntrackedRenewalRule = noRecord + needsCaller
+)
+
+// untrackedReason returns why the cluster knows neither the profile nor the requester of a certificate.
+func untrackedReason(v *state.View, p authority.PresentedCertificate) string {
+	// After a failed read, the caller still gets the refusal that this text explains.
+	if imported, err := v.ImportedCertificate(p.ID); err == nil && imported != nil {
+		return "this certificate was imported and has no profile"
+	}
+	return noRecord
+}
+
+// UntrackedRule is UntrackedRenewalRule for a certificate that may have been imported.
+func UntrackedRule(v *state.View, p authority.PresentedCertificate) string {
+	return untrackedReason(v, p) + needsCaller
+}
 
 // UntrackedRenewal is a Renewal of a certificate without a row. Its requester is unknown and may
 // have been revoked, so the request is authorized like a new order by Caller.
@@ -64,7 +83,7 @@ func (r *UntrackedRenewal) check(v *state.View, now lifecycle.Instant) error {
 		return err
 	}
 	if p := v.Principal(r.Caller.Principal); p == nil || !p.SignsWith(r.Old.Issuer) {
-		return &authority.Denied{Why: UntrackedRenewalRule + ": " + r.Caller.Principal + " may not sign with " + string(r.Old.Issuer)}
+		return &authority.Denied{Why: UntrackedRule(v, r.Old) + ": " + r.Caller.Principal + " may not sign with " + string(r.Old.Issuer)}
 	}
 	revocation, err := r.Old.Revocation(v)
 	switch notAfter := lifecycle.Instant(cert.NotAfter.UnixMilli()); {
@@ -89,12 +108,12 @@ func (r *UntrackedRenewal) findProfile(v *state.View, names pki.Names) (string, 
 		p, err := Profile(v, name)
 		return err != nil || !p.HasUsagesOf(r.Old.Cert) || p.Allows(caller, names) != nil
 	})
-	const hint = "select a profile with chancery cert renew --profile"
+	const hint = "select a profile with chancery cert renew --profile; to see them: chancery profile list"
 	switch len(candidates) {
 	case 0:
-		return "", authority.Refuse(state.CertificateRefused, hint, "%s: no profile with the same key usages allows %s those names", UntrackedRenewalRule, caller.Name)
+		return "", authority.Refuse(state.CertificateRefused, hint, "%s: no profile with the same key usages allows %s those names", UntrackedRule(v, r.Old), caller.Name)
 	case 1:
 		return candidates[0], nil
 	}
-	return "", authority.Refuse(state.Invalid, hint, "the cluster has no record of this certificate, and several profiles fit: %s", strings.Join(candidates, ", "))
+	return "", authority.Refuse(state.Invalid, hint, "%s, and several profiles fit: %s", untrackedReason(v, r.Old), strings.Join(candidates, ", "))
 }

@@ -57,7 +57,12 @@ func (c *call) renewPresented(service *issuing.Service, in *wire.RenewCertificat
 		RequestID: c.requestID, TTL: in.TTL, ReceivedAt: service.Elapsed(), DiscardsKey: in.DiscardsKey}}
 	err := c.identify(transport.AddressOf(c.r.RemoteAddr))
 	if errors.Is(err, authority.ErrUnauthenticated) {
-		return nil, wire.Errorf(wire.Unauthenticated, "%s", issuing.UntrackedRenewalRule).WithHint("run chancery cert renew again with that caller's credentials")
+		// identify has counted this failure, which limits how often a caller gets here.
+		rule := issuing.UntrackedRenewalRule
+		if old, err := c.identifyCertificate(in.Certificate); err == nil {
+			rule = issuing.UntrackedRule(c.Service.View(), old)
+		}
+		return nil, wire.Errorf(wire.Unauthenticated, "%s", rule).WithHint("run chancery cert renew again with that caller's credentials")
 	}
 	if err != nil {
 		return nil, err
