@@ -75,23 +75,11 @@ type slot struct {
 //
 // The file sets the cost of key derivation, so the caller must have read it with keyfile.Parse.
 func RenewPKCS12(der []byte, password string, r Renewal) ([]byte, error) {
-	var file pfx
-	var infos []asn1.RawValue
-	if err := errors.Join(pbe.Unmarshal(der, &file), pbe.Unmarshal(file.AuthSafe.Content, &infos)); err != nil {
+	store, err := openPKCS12(der, password)
+	if err != nil {
 		return nil, err
 	}
-	if file.MAC.Digest.Value == nil {
-		return nil, errors.New("it has no MAC")
-	}
-	if err := file.MAC.Verify(file.AuthSafe.Content, password); err != nil {
-		return nil, err
-	}
-	safes := make([]safe, len(infos))
-	for i, info := range infos {
-		if err := safes[i].open(info, password); err != nil {
-			return nil, err
-		}
-	}
+	safes := store.safes
 	slots, certs, err := findSlots(safes)
 	if err != nil {
 		return nil, err
@@ -118,18 +106,50 @@ func RenewPKCS12(der []byte, password string, r Renewal) ([]byte, error) {
 		}
 		changed[i] = true
 	}
-	for i := range changed {
-		if infos[i].FullBytes, err = safes[i].seal(password); err != nil {
+	return store.marshal(changed, password)
+}
+
+// A pkcs12File is a file whose MAC has been verified and whose safes have been decrypted.
+type pkcs12File struct {
+	pfx
+	infos []asn1.RawValue // the encoding of each safe
+	safes []safe
+}
+
+func openPKCS12(der []byte, password string) (*pkcs12File, error) {
+	f := new(pkcs12File)
+	if err := errors.Join(pbe.Unmarshal(der, &f.pfx), pbe.Unmarshal(f.AuthSafe.Content, &f.infos)); err != nil {
+		return nil, err
+	}
+	if f.MAC.Digest.Value == nil {
+		return nil, errors.New("it has no MAC")
+	}
+	if err := f.MAC.Verify(f.AuthSafe.Content, password); err != nil {
+		return nil, err
+	}
+	f.safes = make([]safe, len(f.infos))
+	for i, info := range f.infos {
+		if err := f.safes[i].open(info, password); err != nil {
 			return nil, err
 		}
 	}
-	if file.AuthSafe.Content, err = asn1.Marshal(infos); err != nil {
+	return f, nil
+}
+
+// marshal encodes the safes whose indexes are in changed, and copies the others.
+func (f *pkcs12File) marshal(changed map[int]bool, password string) (der []byte, err error) {
+	for i := range changed {
+		if f.infos[i].FullBytes, err = f.safes[i].seal(password); err != nil {
+			return nil, err
+		}
+	}
+	if f.AuthSafe.Content, err = asn1.Marshal(f.infos); err != nil {
 		return nil, err
 	}
-	if err := file.MAC.Update(file.AuthSafe.Content, password); err != nil {
+	if err := f.MAC.Update(f.AuthSafe.Content, password); err != nil {
 		return nil, err
 	}
-	return asn1.Marshal(file)
+	return asn1.Marshal(f.pfx)
 }
 
 func (s *safe) open(info asn1.RawValue, password string) (err error) {
@@ -170,7 +190,7 @@ func replaceKey(safes []safe, key crypto.Signer, password string) (index int, er
 	var found []*asn1.RawValue
 	for i, s := range safes {
 		for j, raw := range s.bags {
-			if kind := typeOf(raw); kind.Equal(oidKeyBag) || kind.Equal(oidShroudedKeyBag) {
+			if isKeyBag(raw) {
 				index, found = i, append(found, &s.bags[j])
 			}
 		}
@@ -189,6 +209,11 @@ func replaceKey(safes []safe, key crypto.Signer, password string) (index int, er
 	bag.Value.FullBytes, bag.Value.Bytes = nil, value // an explicit RawValue includes its tag
 	found[0].FullBytes, err = asn1.Marshal(bag)
 	return index, err
+}
+
+func isKeyBag(bag asn1.RawValue) bool {
+	kind := typeOf(bag)
+	return kind.Equal(oidKeyBag) || kind.Equal(oidShroudedKeyBag)
 }
 
 // encryptLike returns an EncryptedPrivateKeyInfo with the scheme of old.

@@ -1,0 +1,81 @@
+package certfile
+
+import (
+	"encoding/asn1"
+	"encoding/binary"
+	"slices"
+	"unicode/utf16"
+
+	"github.com/chancery-project/chancery/cmd/internal/certfile/internal/pbe"
+)
+
+var oidFriendlyName = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 20}
+
+// anyBag is a SafeBag of any type.
+type anyBag = keyBag
+
+type friendlyName struct {
+	Type   asn1.ObjectIdentifier
+	Values []asn1.RawValue `asn1:"set"`
+}
+
+// AddAlias gives an alias to the key and its certificate in a new PKCS#12 file, because go-pkcs12
+// cannot. Java calls a key without one "1".
+func AddAlias(der []byte, password, alias string) ([]byte, error) {
+	var text []byte
+	for _, unit := range utf16.Encode([]rune(alias)) {
+		text = binary.BigEndian.AppendUint16(text, unit)
+	}
+	attribute, err := asn1.Marshal(friendlyName{oidFriendlyName, []asn1.RawValue{{Tag: asn1.TagBMPString, Bytes: text}}})
+	if err != nil {
+		return nil, err
+	}
+	store, err := openPKCS12(der, password)
+	if err != nil {
+		return nil, err
+	}
+	changed := map[int]bool{}
+	for i, s := range store.safes {
+		for j, raw := range s.bags {
+			var bag anyBag
+			if err := pbe.Unmarshal(raw.FullBytes, &bag); err != nil {
+				return nil, err
+			}
+			if !slices.ContainsFunc(bag.Attributes, func(a asn1.RawValue) bool { return typeOf(a).Equal(oidLocalKeyID) }) {
+				continue // a CA certificate
+			}
+			bag.Attributes = append(bag.Attributes, asn1.RawValue{FullBytes: attribute})
+			if s.bags[j].FullBytes, err = asn1.Marshal(bag); err != nil {
+				return nil, err
+			}
+			changed[i] = true
+		}
+	}
+	return store.marshal(changed, password)
+}
+
+// Alias returns the alias of the private key in a PKCS#12 file, or "" if it has none or cannot be
+// read. The caller must have read the file with keyfile.Parse, which limits the cost of opening it.
+func Alias(der []byte, password string) string {
+	store, err := openPKCS12(der, password)
+	if err != nil {
+		return ""
+	}
+	for _, s := range store.safes {
+		for _, raw := range s.bags {
+			var bag keyBag
+			if !isKeyBag(raw) || pbe.Unmarshal(raw.FullBytes, &bag) != nil {
+				continue
+			}
+			for _, attribute := range bag.Attributes {
+				var name friendlyName
+				var alias string
+				if pbe.Unmarshal(attribute.FullBytes, &name) == nil && name.Type.Equal(oidFriendlyName) &&
+					len(name.Values) == 1 && pbe.Unmarshal(name.Values[0].FullBytes, &alias) == nil {
+					return alias
+				}
+			}
+		}
+	}
+	return ""
+}
