@@ -2,8 +2,6 @@
 cd "$(mktemp -d "$PWD/XXXX")"
 echo 'a password' >pw
 chancery cert issue --issuer corp --dns app.corp.test --out app.p12 --password-file pw
-chancery issuer show corp --roots roots.p12 2>error && exit 1
-grep 'writes PEM' error
 cat >Server.java <<'END'
 public class Server {
     public static void main(String[] args) throws Exception {

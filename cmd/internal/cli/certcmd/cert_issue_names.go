@@ -104,7 +104,7 @@ func fileStem(name string) string {
 // setDefaultFiles sets --out and --key-out if they are omitted.
 func setDefaultFiles(s *cmdutil.Session, name string) error {
 	if !s.IsSet("out") {
-		out := fileStem(name) + ".pem"
+		out := fileStem(name) + certificateExtension(s)
 		if err := checkDefaultOut(s, out, name); err != nil {
 			return err
 		}
@@ -115,7 +115,18 @@ func setDefaultFiles(s *cmdutil.Session, name string) error {
 	if s.IsSet("key-out") || cmdutil.IsPKCS12(s.String("out")) {
 		return nil
 	}
+	if s.Bool("der") {
+		return s.Set("key-out", fileStem(name)+".pk8")
+	}
 	return s.Set("key-out", fileStem(name)+".key")
+}
+
+// certificateExtension returns the extension of a default --out.
+func certificateExtension(s *cmdutil.Session) string {
+	if s.Bool("der") {
+		return ".der"
+	}
+	return ".pem"
 }
 
 // checkDefaultOut protects a file that the user did not specify. For example, a certificate for a

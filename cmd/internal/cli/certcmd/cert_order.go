@@ -21,6 +21,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -48,20 +49,27 @@ func newCmdCertIssue() *cmdutil.Command {
 			--key-out if that file exists and the profile's max_key_lifetime allows it.
 
 			To write the key and the certificates to one PKCS#12 file, give --out a name that ends in
-			.p12 or .pfx, and add --password-file.`,
+			.p12 or .pfx, and add --password-file. With such a name, --root-out writes a trust store
+			for Java, which has no password.
+
+			With --der, the default files are NAME.der and NAME.pk8. A DER certificate file cannot hold
+			the intermediates. To get them with a DER key, give --out a name that ends in .pem.`,
 		Examples: []string{
 			"chancery cert issue web.corp.test",
 			"chancery --context ./web.context cert issue web.corp.test --root-out root.pem",
 			"chancery --context ./web.context cert issue web.corp.test --daemon --exec 'systemctl reload nginx'",
 			"chancery cert issue --issuer corp --dns db.corp.test --out db.pem --key-out db.key",
-			"chancery cert issue app.corp.test --out app.p12 --password-file pw",
+			"chancery cert issue app.corp.test --out app.p12 --password-file pw --alias tomcat --root-out trust.p12",
+			"chancery cert issue app.corp.test --out app.pem --key-out app.pk8 --der",
 		},
 		Flags: slices.Concat([]cmdutil.Flag{issuerFlag().DefaultText("the only issuing CA that you may use")}, orderFlags(), []cmdutil.Flag{
 			cmdutil.String("cn", "request the common name `NAME`, if the profile allows it").AllowEmpty(),
 			cmdutil.Enum("key-type", "generate a key of `TYPE`", pki.KeyTypes...).Default(pki.KeyP256),
-			cmdutil.OutputFile("key-out", "write the private key to a new `FILE` as PKCS#8 PEM with mode 0600").DefaultText("NAME.key"),
-			certificateOutFlag().DefaultText("NAME.pem"),
+			cmdutil.OutputFile("key-out", "write the private key to a new `FILE` as PKCS#8 with mode 0600").DefaultText("NAME.key"),
+			certificateOutFlag().WritesPKCS12().DefaultText("NAME.pem"),
+			cmdutil.DERFlag(),
 			passwordFileFlag(),
+			aliasFlag(),
 			legacyPKCS12Flag(),
 			rootOutFlag(),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
@@ -92,7 +100,7 @@ func issueCert(s *cmdutil.Session) error {
 	if file == "" && !cmdutil.IsPKCS12(s.String("out")) {
 		return cmdutil.Usagef("chancery cert issue requires --key-out FILE, unless --out ends in .p12 or .pfx")
 	}
-	if err := requirePEMNames(s, "key-out", "root-out"); err != nil {
+	if err := cmp.Or(refusePKCS12Name(s, "key-out"), s.CheckDERFlag(s.String("out"), file, s.String("root-out"))); err != nil {
 		return err
 	}
 	for _, out := range []string{"out", "root-out"} {
@@ -201,6 +209,9 @@ func keyToCertify(s *cmdutil.Session, file string) (key crypto.Signer, made bool
 	if err != nil {
 		return nil, false, fmt.Errorf("encode the private key: %w", err)
 	}
+	if s.WritesDER(file) {
+		return key, true, s.WriteFile(file, der, cmdutil.SecretMode)
+	}
 	return key, true, s.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), cmdutil.SecretMode)
 }
 
@@ -267,6 +278,7 @@ func newCmdCertSign() *cmdutil.Command {
 			cmdutil.Bool("only-names", "ignore the names in the request and use only --dns, --ip, --uri, --email and --upn"),
 			certificateOutFlag(),
 			rootOutFlag(),
+			cmdutil.DERFlag(),
 		}),
 		Mutates:  true,
 		Sentence: "Issued a certificate for {name}",
@@ -285,7 +297,7 @@ func signCSR(s *cmdutil.Session) error {
 	if s.NArg() == 0 && s.String("out") == "" && (s.Format == output.FormatTable || s.Format == output.FormatWide) {
 		return cmdutil.Usagef("chancery cert sign requires --out FILE (- for stdout) or -o json")
 	}
-	if err := requirePEMNames(s, "out", "root-out"); err != nil {
+	if err := refusePKCS12Name(s, "out"); err != nil {
 		return err
 	}
 	csr, err := s.ReadCSR(file)
@@ -296,6 +308,9 @@ func signCSR(s *cmdutil.Session) error {
 		if err := setSigningDefaults(s, file, csr); err != nil {
 			return err
 		}
+	}
+	if err := s.CheckDERFlag(s.String("out"), s.String("root-out")); err != nil {
+		return err
 	}
 	ttl, err := orderTTL(s)
 	if err != nil {
@@ -315,7 +330,10 @@ func refusePlan(s *cmdutil.Session, shortForm bool) error {
 }
 
 func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
-	if err := s.ProtectKeys(s.String("out"), s.String("root-out")); err != nil {
+	if root := s.String("root-out"); cmdutil.IsPKCS12(root) && filepath.Clean(root) == filepath.Clean(s.String("out")) {
+		return 0, cmdutil.Usagef("--out and --root-out name the same file")
+	}
+	if err := cmp.Or(s.ProtectKeys(s.String("out"), s.String("root-out")), s.ProtectKeystore(s.String("root-out"))); err != nil {
 		return 0, err
 	}
 	if err := checkWritable(s.String("out"), s.String("root-out")); err != nil {
@@ -339,18 +357,34 @@ func order(s *cmdutil.Session, names pki.Names, csr []byte, ttl lifecycle.Millis
 	if err != nil {
 		return err
 	}
-	printWarnings(s, out)
+	printWarnings(s, out, csr, nil)
 	return keepCertificate(s, file, out)
 }
 
-// printWarnings reports what the certificate lacks. JSON and YAML output have the warnings as a field.
-func printWarnings(s *cmdutil.Session, c *wire.IssuedCertificate) {
+// printWarnings prints the warnings about a certificate. JSON and YAML output have them as a field.
+// It was requested with csr, or as the successor of old.
+func printWarnings(s *cmdutil.Session, c *wire.IssuedCertificate, csr []byte, old *x509.Certificate) {
 	for _, w := range c.Warnings {
 		s.Notef("warning: %s", w)
 	}
-	if len(c.Warnings) > 0 {
+	if len(c.Warnings) > 0 && warnsOfOmission(c, csr, old) {
 		s.Notef("to see what the profile allows: chancery profile show %s", c.Profile)
 	}
+}
+
+// warnsOfOmission reports whether a warning is about a part of the request that the profile left out.
+func warnsOfOmission(c *wire.IssuedCertificate, csr []byte, old *x509.Certificate) bool {
+	cert, err := userinput.Certificates("the response", []byte(c.PEM))
+	if err != nil {
+		return false
+	}
+	request := new(pki.Request)
+	if old != nil {
+		request = request.Renewing(old, false)
+	} else if request, err = pki.ParseCSR(csr); err != nil {
+		return true // only --only-names accepts such a request, and omits its names
+	}
+	return slices.ContainsFunc(request.Omitted(cert[0]), func(w string) bool { return slices.Contains(c.Warnings, w) })
 }
 
 // keepCertificate writes the certificate to its files and prints a summary.
@@ -375,7 +409,10 @@ func checkRootWritten(s *cmdutil.Session, c *wire.IssuedCertificate) error {
 // writeIssued writes the root to --root-out, and the certificate and its chain to out.
 func writeIssued(s *cmdutil.Session, out outputFile, c *wire.IssuedCertificate) (err error) {
 	if name := s.String("root-out"); name != "" && c.RootPEM != "" {
-		err = replace(s, name, []byte(c.RootPEM))
+		var root []byte
+		if root, err = cmdutil.EncodeRoots(name, c.RootPEM, out.rootIsDER || s.WritesDER(name)); err == nil {
+			err = replace(s, name, root)
+		}
 	}
 	if err == nil {
 		err = out.write(s, c)
@@ -385,6 +422,9 @@ func writeIssued(s *cmdutil.Session, out outputFile, c *wire.IssuedCertificate) 
 	}
 	if err != nil {
 		return unwrittenCertificate(c.Serial, err)
+	}
+	if s.Bool("daemon") {
+		s.WarnOfMisnamedFiles()
 	}
 	return nil
 }
@@ -435,7 +475,7 @@ func certificateOutFlag() cmdutil.Flag {
 }
 
 func rootOutFlag() cmdutil.Flag {
-	return cmdutil.OutputFile("root-out", "write the root certificate to `FILE` as PEM")
+	return cmdutil.OutputFile("root-out", "write the root certificate to `FILE` as PEM, or to a .p12 or .pfx file as a trust store for Java").WritesPKCS12()
 }
 
 func ttlFlag() cmdutil.Flag {

@@ -21,6 +21,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/fileformat"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
@@ -40,8 +41,8 @@ func newCmdCertRenew() *cmdutil.Command {
 			CAs can no longer sign CRLs, for example because its key is lost. If the chain expires
 			first, it renews once the issuer has a longer chain, and waits while it has none.
 
-			Only the certificate and its chain change. The file keeps its other contents, its owner
-			and its permissions. If that is not possible, the command fails before it sends a request.
+			Only the certificate and its chain change. The file keeps its format, its other
+			contents, its owner and its permissions. If that is not possible, the command fails before it sends a request.
 
 			With --new-key, or once the key has reached the profile's max_key_lifetime, the command
 			also replaces the private key. The key and the certificate change together, even if the
@@ -64,13 +65,15 @@ func newCmdCertRenew() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("key-file", "read the certificate's private key from `FILE`").
-				DefaultText("NAME.key for NAME.pem, or the key in a PKCS#12 file"),
+				DefaultText("NAME.key or NAME.pk8 for NAME.pem or NAME.der, or the key in a PKCS#12 file"),
 			cmdutil.Bool("new-key", "generate a new private key, and replace the old one"),
 			cmdutil.Enum("key-type", "make --new-key generate a key of `TYPE`", pki.KeyTypes...).DefaultText("the old key's type"),
 			passwordFileFlag(),
+			aliasFlag(),
 			legacyPKCS12Flag(),
-			certificateOutFlag().DefaultText("replace the input file"),
+			certificateOutFlag().WritesPKCS12().DefaultText("replace the input file"),
 			rootOutFlag(),
+			cmdutil.DERFlag(),
 			ttlFlag().DefaultText("the old certificate's lifetime"),
 			cmdutil.String("profile", "apply `PROFILE` if the cluster has no record of the certificate").
 				DefaultText("detected from the certificate").Complete(cmdutil.ProfileNames),
@@ -106,11 +109,22 @@ func renewCert(s *cmdutil.Session) error {
 	if err := refuseSSHCertificate(s, s.Arg(0)); err != nil {
 		return err
 	}
+	if err := checkRenewalFormat(s, cmp.Or(s.String("out"), s.Arg(0))); err != nil {
+		return err
+	}
 	r, err := newRenewer(s, s.Arg(0), cmp.Or(s.String("key-file"), keyFileBeside(s.Arg(0))))
 	if err != nil {
 		return err
 	}
 	return r.addReissueHint(s, r.start(s))
+}
+
+// checkRenewalFormat rejects or reports a --der that does not apply to the certificate's file.
+func checkRenewalFormat(s *cmdutil.Session, out string) error {
+	if s.WritesDER(out) && !s.IsSet("root-out") && fileformat.Inspect(out).Format == fileformat.PEM {
+		s.Notef("warning: a renewal keeps a file's format; to get DER instead of the PEM in %s, give --out a new file", out)
+	}
+	return s.CheckDERFlag(out, s.String("root-out"))
 }
 
 // start renews once or, with --daemon, until the session ends.
@@ -252,7 +266,7 @@ func (x *x509Renewal) renew(ctx context.Context, cert *x509.Certificate, id stri
 		}
 		issued, err := successor(s, ctx, cert, key, key, x.ttl, id)
 		if wire.CodeOf(err) != wire.KeyTooOld {
-			return writeSuccessor(s, output, issued, err)
+			return writeSuccessor(s, output, cert, issued, err)
 		}
 		s.Notef("%s: the key has reached the profile's max_key_lifetime; generating a new one", x.files.in)
 	}
@@ -267,15 +281,15 @@ func (x *x509Renewal) renew(ctx context.Context, cert *x509.Certificate, id stri
 		return nil, err
 	}
 	issued, err := successor(s, ctx, cert, key, x.next, x.ttl, id)
-	return writeSuccessor(s, output, issued, err)
+	return writeSuccessor(s, output, cert, issued, err)
 }
 
 // writeSuccessor writes the result of successor.
-func writeSuccessor(s *cmdutil.Session, output outputFile, issued *wire.IssuedCertificate, err error) (*wire.IssuedCertificate, error) {
+func writeSuccessor(s *cmdutil.Session, output outputFile, old *x509.Certificate, issued *wire.IssuedCertificate, err error) (*wire.IssuedCertificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	printWarnings(s, issued)
+	printWarnings(s, issued, nil, old)
 	return issued, writeIssued(s, output, issued)
 }
 

@@ -2,12 +2,14 @@ package certcmd
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/internal/certfile"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/fileformat"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -29,14 +32,22 @@ type renewalFiles struct {
 	store   *keystore // nil if neither file is PKCS#12
 }
 
-// keyFileBeside returns NAME.key for NAME.pem if that file exists, and otherwise "".
+// keyExtensions lists the extensions of the key file for a certificate's, most likely first.
+var keyExtensions = map[string][]string{".pem": {".key", ".pk8"}, ".der": {".pk8", ".key"}}
+
+// keyFileBeside returns the existing key file that has the same stem as certFile, or "".
 func keyFileBeside(certFile string) string {
-	stem, isPEM := strings.CutSuffix(certFile, ".pem")
-	if _, err := os.Stat(stem + ".key"); !isPEM || err != nil {
-		return ""
+	extension := filepath.Ext(certFile)
+	for _, keyExtension := range keyExtensions[extension] {
+		name := strings.TrimSuffix(certFile, extension) + keyExtension
+		if _, err := os.Stat(name); err == nil {
+			return name
+		}
 	}
-	return stem + ".key"
+	return ""
 }
+
+func isDER(name string) bool { return fileformat.Inspect(name).Format == fileformat.DER }
 
 func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFiles, err error) {
 	if keyFile == "" && !cmdutil.IsPKCS12(in) {
@@ -45,11 +56,8 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 		}
 		return f, cmdutil.Usagef("chancery cert renew requires --key-file FILE, unless the certificate is in a .p12 or .pfx file")
 	}
-	if err := requirePEMNames(s, "root-out"); err != nil {
-		return f, err
-	}
 	root := s.String("root-out")
-	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) {
+	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) || (cmdutil.IsPKCS12(root) && filepath.Clean(root) == filepath.Clean(out)) {
 		return f, cmdutil.Usagef("--root-out names the certificate's file: choose another one")
 	}
 	f = renewalFiles{s: s, in: in, out: out, keyFile: keyFile}
@@ -59,7 +67,10 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 	if s.Bool("legacy-pkcs12") && f.keystoreEditor(nil) != nil {
 		s.Notef("warning: --legacy-pkcs12 applies only to a new file from PEM; %s keeps its encryption", out)
 	}
-	if err := s.ProtectKeys(root); err != nil || !s.Bool("daemon") {
+	if s.IsSet("alias") && f.keystoreEditor(nil) != nil && f.store.alias(f.keystoreSource()) != s.String("alias") {
+		s.Notef("warning: --alias applies only to a new file from PEM; %s keeps its alias, which keytool -changealias changes", out)
+	}
+	if err := cmp.Or(s.ProtectKeys(root), s.ProtectKeystore(root)); err != nil || !s.Bool("daemon") {
 		return f, err
 	}
 	return f, f.checkAtStartup()
@@ -138,7 +149,7 @@ func (f renewalFiles) key() (key crypto.Signer, err error) {
 // prepare returns the output for the successor of cert, after checking that it can be written and
 // that nothing else in it would be lost.
 func (f renewalFiles) prepare(cert *x509.Certificate, key crypto.Signer) (outputFile, error) {
-	out := outputFile{name: f.out, keystore: f.store, key: key}
+	out := outputFile{name: f.out, keystore: f.store, key: key, rootIsDER: isDER(f.s.String("root-out"))}
 	var err error
 	if cmdutil.IsPKCS12(f.out) {
 		out.edit, err = f.keystoreEditor(key.Public()), f.store.checkReplaceable(f.out, key)
@@ -161,13 +172,18 @@ func (f renewalFiles) prepare(cert *x509.Certificate, key crypto.Signer) (output
 // each call, so that it keeps changes from the time of the request.
 type editor func(certfile.Renewal) ([]byte, error)
 
-// keystoreEditor edits the output file, or a copy of the input file if the output is new. It
-// returns nil if neither is a keystore. The editor fails unless the file still has key.
-func (f renewalFiles) keystoreEditor(key crypto.PublicKey) editor {
-	source := f.out
-	if _, err := os.Stat(source); errors.Is(err, fs.ErrNotExist) {
-		source = f.in
+// keystoreSource returns the output file, or the input file if the output is new.
+func (f renewalFiles) keystoreSource() string {
+	if _, err := os.Stat(f.out); errors.Is(err, fs.ErrNotExist) {
+		return f.in
 	}
+	return f.out
+}
+
+// keystoreEditor edits the content of keystoreSource. It returns nil if that is not a keystore. The
+// editor fails unless the file still has key.
+func (f renewalFiles) keystoreEditor(key crypto.PublicKey) editor {
+	source := f.keystoreSource()
 	if !f.isKeystore(source) {
 		return nil
 	}

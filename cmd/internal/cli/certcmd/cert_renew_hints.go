@@ -1,6 +1,7 @@
 package certcmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -116,10 +117,20 @@ func reissueArguments(s *cmdutil.Session, names pki.Names, issuer, profile, old 
 	if cmdutil.IsPKCS12(old) {
 		add("--out", unusedStem(old)+filepath.Ext(old))
 		add("--password-file", s.String("password-file"))
+		if store, err := openKeystore(s, old); err == nil {
+			add("--alias", store.alias(old))
+		}
 	} else {
-		stem := unusedStem(old)
-		add("--out", stem+".pem")
-		add("--key-out", stem+".key")
+		stem, certExtension, keyExtension := unusedStem(old), ".pem", ".key"
+		if isDER(old) {
+			certExtension = ".der"
+		}
+		if isDER(old) || isDER(cmp.Or(s.String("key-file"), s.String("key-out"), keyFileBeside(old))) {
+			keyExtension = ".pk8"
+			arguments = append(arguments, "--der")
+		}
+		add("--out", stem+certExtension)
+		add("--key-out", stem+keyExtension)
 	}
 	add("--context", s.String("context"))
 	return strings.Join(arguments, " ")
@@ -130,7 +141,7 @@ func unusedStem(file string) string {
 	extension := filepath.Ext(file)
 	for n := 2; ; n++ {
 		stem := fmt.Sprintf("%s-%d", strings.TrimSuffix(file, extension), n)
-		if !exists(stem+extension) && !exists(stem+".pem") && !exists(stem+".key") {
+		if !slices.ContainsFunc([]string{extension, ".pem", ".key", ".der", ".pk8"}, func(e string) bool { return exists(stem + e) }) {
 			return stem
 		}
 	}

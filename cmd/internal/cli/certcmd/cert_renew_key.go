@@ -65,7 +65,8 @@ func (o outputFile) newKeyError(err error) error {
 		ErrorInfo: cmdutil.ErrorInfo{Hint: "keep the key and the certificate in one writable PEM or PKCS#12 file, or write new files with chancery cert issue"}}
 }
 
-// writeNewKey replaces the certificate and its key in one step. chain is the PEM of r.
+// writeNewKey replaces the certificate and its key in one step. chain is the content of the certificate's
+// file if that has no editor.
 func (o outputFile) writeNewKey(r certfile.Renewal, chain []byte) error {
 	cert, key, err := o.withNewKey(r, chain)
 	switch {

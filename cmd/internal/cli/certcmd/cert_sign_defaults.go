@@ -47,7 +47,10 @@ func setSigningDefaults(s *cmdutil.Session, file string, csr []byte) error {
 	case !s.IsSet("out") && file == "-":
 		return cmdutil.Usagef("a request from stdin requires --out FILE")
 	case !s.IsSet("out"):
-		out := strings.TrimSuffix(file, filepath.Ext(file)) + ".pem"
+		out := strings.TrimSuffix(file, filepath.Ext(file)) + certificateExtension(s)
+		if out == file && s.Bool("der") {
+			return cmdutil.Usagef("the certificate would replace the request %s: add --out FILE", file)
+		}
 		if err := checkDefaultOut(s, out, flattenNames(names)[0]); err != nil {
 			return err
 		}

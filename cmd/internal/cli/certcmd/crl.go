@@ -134,7 +134,11 @@ func (f *crlFetcher) write(text []byte) error {
 			return err
 		}
 	}
-	return cmdutil.ReplaceFile(f.out, text, 0o644)
+	if err := cmdutil.ReplaceFile(f.out, text, 0o644); err != nil {
+		return err
+	}
+	f.s.WarnOfMisnamedFiles()
+	return nil
 }
 
 // reload runs --exec if it has not succeeded since the file changed.

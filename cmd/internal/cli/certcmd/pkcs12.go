@@ -2,6 +2,7 @@ package certcmd
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/x509"
 	"errors"
@@ -10,9 +11,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"software.sslmate.com/src/go-pkcs12"
 
+	"github.com/chancery-project/chancery/cmd/internal/certfile"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/osfile"
@@ -22,6 +26,7 @@ import (
 
 const (
 	maxPasswordFile = 4096
+	maxAlias        = 255 // the limit of a friendlyName in PKCS#9
 	// pkcs12Iterations is Java's default. Windows rejects more than 600,000 per file.
 	pkcs12Iterations = 10_000
 )
@@ -34,12 +39,14 @@ func legacyPKCS12Flag() cmdutil.Flag {
 	return cmdutil.Bool("legacy-pkcs12", "encrypt a new .p12 or .pfx file with 3DES and SHA-1, for Windows Server 2016 and older readers")
 }
 
-// requirePEMNames rejects a PKCS#12 file name for flags that only write PEM.
-func requirePEMNames(s *cmdutil.Session, flags ...string) error {
-	for _, flag := range flags {
-		if name := s.String(flag); cmdutil.IsPKCS12(name) {
-			return cmdutil.Usagef("--%s writes PEM, but %s names a PKCS#12 file: choose a .pem name, or create PKCS#12 with chancery cert issue --out", flag, name)
-		}
+func aliasFlag() cmdutil.Flag {
+	return cmdutil.String("alias", "store the key in a new .p12 or .pfx file under the alias `NAME`")
+}
+
+// refusePKCS12Name rejects a PKCS#12 file name for a flag that cannot write that format.
+func refusePKCS12Name(s *cmdutil.Session, flag string) error {
+	if name := s.String(flag); cmdutil.IsPKCS12(name) {
+		return cmdutil.Usagef("--%s writes PEM, but %s names a PKCS#12 file: choose a .pem name, or create PKCS#12 with chancery cert issue --out", flag, name)
 	}
 	return nil
 }
@@ -55,6 +62,12 @@ type keystore struct {
 func openKeystore(s *cmdutil.Session, files ...string) (*keystore, error) {
 	if s.Bool("legacy-pkcs12") && !cmdutil.IsPKCS12(files[len(files)-1]) {
 		return nil, cmdutil.Usagef("--legacy-pkcs12 requires an --out that ends in .p12 or .pfx")
+	}
+	switch alias := s.String("alias"); {
+	case alias != "" && !cmdutil.IsPKCS12(files[len(files)-1]):
+		return nil, cmdutil.Usagef("--alias requires an --out that ends in .p12 or .pfx")
+	case !utf8.ValidString(alias) || strings.ContainsFunc(alias, unicode.IsControl) || utf8.RuneCountInString(alias) > maxAlias:
+		return nil, cmdutil.Usagef("--alias must be UTF-8 text of at most %d characters, without control characters", maxAlias)
 	}
 	passwordFile := s.String("password-file")
 	for _, name := range files {
@@ -79,7 +92,7 @@ func openKeystore(s *cmdutil.Session, files ...string) (*keystore, error) {
 		return &keystore{s, password}, nil
 	}
 	if passwordFile != "" {
-		return nil, cmdutil.Usagef("--password-file applies only to files that end in .p12 or .pfx")
+		return nil, cmdutil.Usagef("--password-file applies only to a certificate's file that ends in .p12 or .pfx; a trust store has no password")
 	}
 	return nil, nil //nolint:nilnil // the files are PEM
 }
@@ -104,6 +117,18 @@ func (k *keystore) parse(name string, data []byte) (crypto.Signer, *x509.Certifi
 		}
 	}
 	return nil, nil, &userinput.Error{Name: name, Cause: "contains no certificate for its private key"}
+}
+
+// alias returns the alias of the private key, or "" if it has none or the file cannot be read.
+func (k *keystore) alias(name string) string {
+	data, err := k.s.ReadFile(name, keyfile.MaxSize)
+	if err == nil {
+		_, _, err = k.parse(name, data)
+	}
+	if err != nil {
+		return ""
+	}
+	return certfile.Alias(data, k.password)
 }
 
 // holdsPEM reports whether the file is PEM despite its name, as earlier releases wrote it.
@@ -142,6 +167,9 @@ func (k *keystore) write(name string, key crypto.Signer, c *wire.IssuedCertifica
 		encoder = pkcs12.LegacyDES
 	}
 	data, err := encoder.WithIterations(pkcs12Iterations).Encode(key, chain[0], chain[1:], k.password)
+	if alias := k.s.String("alias"); err == nil && alias != "" {
+		data, err = certfile.AddAlias(data, k.password, alias)
+	}
 	if err != nil {
 		return fmt.Errorf("encode PKCS#12: %w", err)
 	}
@@ -158,6 +186,8 @@ type outputFile struct {
 	key      crypto.Signer // likewise
 	edit     editor        // nil = the certificates are the whole content
 	newKey   *keyOutput    // nil = the key stays
+
+	rootIsDER bool // a renewal keeps the format of --root-out
 }
 
 func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
@@ -170,7 +200,13 @@ func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
 			return err
 		}
 		if o.newKey != nil {
-			return o.writeNewKey(renewal, []byte(c.PEM+c.ChainPEM))
+			var content []byte
+			if o.edit == nil {
+				if content, err = o.encode(s, c); err != nil {
+					return err
+				}
+			}
+			return o.writeNewKey(renewal, content)
 		}
 		data, err := o.edit(renewal)
 		if err != nil {
@@ -180,5 +216,24 @@ func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
 	case cmdutil.IsPKCS12(o.name):
 		return o.keystore.write(o.name, o.key, c)
 	}
-	return replace(s, o.name, []byte(c.PEM+c.ChainPEM))
+	content, err := o.encode(s, c)
+	if err != nil {
+		return err
+	}
+	return replace(s, o.name, content)
+}
+
+// encode returns the content of a PEM or DER file that has nothing but the new certificates.
+func (o outputFile) encode(s *cmdutil.Session, c *wire.IssuedCertificate) ([]byte, error) {
+	if !s.WritesDER(o.name) {
+		return []byte(c.PEM + c.ChainPEM), nil
+	}
+	renewal, err := renewalOf(c)
+	if err != nil {
+		return nil, err
+	}
+	if len(renewal.Chain) > 0 {
+		s.Notef("a DER file holds one certificate, so %s omits the issuing CA; to include it, give --out a name that ends in .pem", cmp.Or(fileName(o.name), "the output"))
+	}
+	return renewal.New.Raw, nil
 }

@@ -118,7 +118,11 @@ func (c *Command) Build() *cli.Command {
 
 func (c *Command) execute(ctx *cli.Context) error {
 	if c.OnNode != nil && slices.ContainsFunc(c.OnNode.Flags, func(f Flag) bool { return ctx.IsSet(f.name) }) {
-		return c.OnNode.execute(ctx)
+		onNode := *c.OnNode
+		// It also writes the files of this command's flags, whose names must be checked.
+		outputs := slices.DeleteFunc(slices.Clone(c.Flags), func(f Flag) bool { return f.file != OutputKind })
+		onNode.Flags = slices.Concat(onNode.Flags, outputs)
+		return onNode.execute(ctx)
 	}
 	name := ctx.Command.HelpName
 	if !c.Runnable() {
@@ -151,7 +155,10 @@ func (c *Command) execute(ctx *cli.Context) error {
 	}
 	defer s.close()
 	s.Sentence = c.Sentence
-	return s.finishText(s.addContextFileHint(s.addCause(c.Run(s), c.Mutates || c.Sentence != "")))
+	if err = c.Run(s); err == nil {
+		s.WarnOfMisnamedFiles()
+	}
+	return s.finishText(s.addContextFileHint(s.addCause(err, c.Mutates || c.Sentence != "")))
 }
 
 func (c *Command) checkArgs(name string, args []string) error {

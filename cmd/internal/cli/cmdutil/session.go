@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,6 +46,7 @@ type Session struct {
 	identity    []byte       // content of --identity, which may be a pipe
 	aged        atomic.Bool  // the user was told that the answer may be old
 	position    seenPosition // of Conn, when it was last loaded or saved
+	misnamed    sync.Map     // the files that WarnOfMisnamedFiles has reported
 	responded   atomic.Bool
 	longRunning bool // NoTimeout was called
 

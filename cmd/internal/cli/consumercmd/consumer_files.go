@@ -45,6 +45,7 @@ type trustSetID struct {
 type installer struct {
 	out     string                      // "" if there are no files
 	reload  func(context.Context) error // nil without --exec
+	written func()                      // called after the files were written; may be nil
 	log     *slog.Logger
 	changed chan struct{} // wakes the reporter
 	krl     *installer    // nil without a KRL
@@ -158,6 +159,9 @@ func (in *installer) install(ctx context.Context) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if in.written != nil {
+		in.written()
 	}
 	if in.reload != nil {
 		if in.file(in.out) == nil {

@@ -316,6 +316,7 @@ func runConsumer(s *cmdutil.Session) error {
 	a := newAgent(f, s.String("out"), reloadCommand(s), s.Duration("every"))
 	a.savePosition, a.reporter.token = s.SavePosition, s.TokenSource
 	a.reporter.probes = probes
+	a.files.written = s.WarnOfMisnamedFiles
 	switch format := s.String("format"); {
 	case s.String("out") == "":
 	case format == formatCRL:

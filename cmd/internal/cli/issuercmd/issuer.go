@@ -114,9 +114,10 @@ func newCmdIssuerShow() *cmdutil.Command {
 		Name:     "show",
 		Args:     "NAME",
 		Summary:  "show an issuer and its CA certificates",
-		Examples: []string{"chancery issuer show corp --roots root.pem"},
+		Examples: []string{"chancery issuer show corp --roots root.pem", "chancery issuer show corp --roots trust.p12"},
 		Flags: []cmdutil.Flag{
-			cmdutil.OutputFile("roots", "write the root certificates to `FILE` as PEM"),
+			cmdutil.OutputFile("roots", "write the root certificates to `FILE` as PEM, or to a .p12 or .pfx file as a trust store for Java").WritesPKCS12(),
+			cmdutil.DERFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Run:      showIssuer,
@@ -124,6 +125,9 @@ func newCmdIssuerShow() *cmdutil.Command {
 }
 
 func showIssuer(s *cmdutil.Session) error {
+	if err := cmp.Or(s.CheckDERFlag(s.String("roots")), s.ProtectKeystore(s.String("roots"))); err != nil {
+		return err
+	}
 	is, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Issuer, s.Arg(0)))
 	if err != nil {
 		return err
@@ -141,7 +145,11 @@ func showIssuer(s *cmdutil.Session) error {
 		case is.RootElsewhere != "":
 			s.Notef("the file omits the external root %s", is.RootElsewhere)
 		}
-		if err := s.WriteFile(f, []byte(is.RootsPEM), 0o644); err != nil {
+		roots, err := cmdutil.EncodeRoots(f, is.RootsPEM, s.WritesDER(f))
+		if err != nil {
+			return err
+		}
+		if err := s.WriteFile(f, roots, 0o644); err != nil {
 			return err
 		}
 	}

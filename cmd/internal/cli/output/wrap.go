@@ -8,7 +8,7 @@ import (
 )
 
 // programs are the words that start a command in a message.
-var programs = []string{"chancery", "sudo", "systemctl", "journalctl", "ssh-keygen", "openssl", "curl"}
+var programs = []string{"chancery", "sudo", "systemctl", "journalctl", "ssh-keygen", "openssl", "keytool", "curl"}
 
 // commandEnders are the words with which a sentence continues after a command.
 var commandEnders = strings.Fields(`again and does first for if instead is lets lists needs on once or requires shows
@@ -29,6 +29,8 @@ func splitWords(text string) []string {
 		end := strings.IndexByte(text, ' ')
 		switch {
 		case end < 0:
+			end = len(text)
+		case strings.HasPrefix(text, "for n in ") && strings.HasSuffix(text, "; done"): // a shell loop
 			end = len(text)
 		case slices.Contains(programs, strings.TrimPrefix(text[:end], "(")):
 			end = commandEnd(text)
