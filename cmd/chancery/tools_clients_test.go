@@ -57,6 +57,14 @@ chancery key import imported --purpose code --file android.both --owner o --reas
 	}
 }
 
+// TestToolsJavaFiles needs only Debian's programs.
+func TestToolsJavaFiles(t *testing.T) {
+	requireLoopbackOnly(t, "clients-tools")
+	s := startACME(t)
+	s.runToolScript("jdbc", "jdbc.sh")
+	s.runToolScript("truststore", "java-truststore.sh")
+}
+
 func TestToolsBehindNginx(t *testing.T) {
 	startTools(t).runToolScript("nginx", "nginx.sh")
 }
