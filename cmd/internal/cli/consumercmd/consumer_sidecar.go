@@ -21,11 +21,13 @@ const sidecarHelp = `
 			refuses connections by then, and has accepted one before, this machine's report expires at
 			once, so that a deleted pod does not block a revocation. The consumer must be ephemeral.`
 
-// Together, these fit in the 30 s that Kubernetes gives a pod to stop.
+// Together, these fit in the 30 s that Kubernetes gives a pod to stop. If the service uses all of them, a
+// native sidecar gets its signal as the service is killed, and has only 2 s.
 const (
 	serviceStopTimeout   = 20 * time.Second
 	serviceCheckInterval = time.Second
-	reportDrainTimeout   = 3 * time.Second // a report that arrived after the end would undo it
+	stopCheckInterval    = 100 * time.Millisecond // after the signal
+	reportDrainTimeout   = 3 * time.Second        // a report that arrived after the end would undo it
 	endReportTimeout     = 5 * time.Second
 )
 
@@ -58,11 +60,13 @@ func (c *sidecar) run(ctx context.Context, agent func(context.Context) error) er
 	detached := context.WithoutCancel(ctx)
 	agentCtx, stopAgent := context.WithCancel(detached)
 	var stopped bool
+	var stoppedAt time.Time
 	var running sync.WaitGroup
 	running.Go(func() { c.checkEphemeral(agentCtx) })
 	running.Go(func() {
 		defer stopAgent()
 		stopped = c.awaitStop(agentCtx, ctx.Done())
+		stoppedAt = time.Now()
 	})
 	err := agent(agentCtx)
 	stopAgent()
@@ -70,7 +74,7 @@ func (c *sidecar) run(ctx context.Context, agent func(context.Context) error) er
 	if err != nil {
 		return err
 	}
-	time.Sleep(serviceCheckInterval) // the service may only be restarting
+	time.Sleep(serviceCheckInterval - time.Since(stoppedAt)) // the service may only be restarting
 	if !stopped || !c.hasStopped(detached) {
 		c.follower.Log.Warn("the service was not seen to stop, so this machine's report stays valid", "address", c.address, "was_listening", c.wasListening)
 		return nil
@@ -95,7 +99,7 @@ func (c *sidecar) awaitStop(ctx context.Context, signal <-chan struct{}) bool {
 	ctx, cancel := context.WithTimeout(ctx, serviceStopTimeout)
 	defer cancel()
 	for !c.hasStopped(ctx) {
-		if !c.wasListening || !sleepUntil(ctx, time.Now().Add(serviceCheckInterval)) {
+		if !c.wasListening || !sleepUntil(ctx, time.Now().Add(stopCheckInterval)) {
 			return false
 		}
 	}

@@ -54,6 +54,34 @@ func TestSidecarEndsReportOnlyAfterItsService(t *testing.T) {
 	}
 }
 
+// Kubernetes kills a native sidecar 2 s after its signal, if the service has used the whole grace period.
+func TestSidecarEndsReportWithinTwoSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		signal := time.Now().Add(time.Minute)
+		killed := signal.Add(50 * time.Millisecond)
+		c := &sidecar{follower: a.follower, dial: func(context.Context, string, string) (net.Conn, error) {
+			if time.Now().After(killed) {
+				return nil, syscall.ECONNREFUSED
+			}
+			conn, _ := net.Pipe()
+			return conn, nil
+		}}
+		ctx, cancel := context.WithDeadline(t.Context(), signal)
+		defer cancel()
+		err := c.run(ctx, func(ctx context.Context) error {
+			<-ctx.Done()
+			time.Sleep(time.Second) // a report is in flight
+			return nil
+		})
+		a.locked(func() {
+			if took := time.Since(signal); err != nil || !a.ended || took > 1500*time.Millisecond {
+				t.Errorf("ended = %t after %s, %v", a.ended, took, err)
+			}
+		})
+	})
+}
+
 func TestShutdownWaitsForReportInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAgent(t)
