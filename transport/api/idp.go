@@ -78,10 +78,35 @@ func (c *call) addIDP(req authority.Request, in *wire.AddIDP) (any, error) {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("a person at %s with the sub or name of an earlier person at %s owns that person's certificates and tokens: "+
 			"unless it is the same provider with the same accounts, add it under a new name", body.Issuer, body.Name))
 	}
+	r.Warnings = append(r.Warnings, fixedKeyWarnings(body)...)
 	if in.ClientSecret != "" {
 		r.Warnings = append(r.Warnings, "the client secret is published at "+wire.PathLoginProviders+" without authentication: use an OAuth client that can do nothing but log people in")
 	}
 	return c.operation(requested{subject: in.Name, comment: in.Comment}, r, err)
+}
+
+// fixedKeyWarnings warns if a provider's keys come from a file, although it is known to rotate them.
+func fixedKeyWarnings(p *command.AddIDP) []string {
+	service := managedKubernetes(p.Issuer)
+	if service == "" || p.Source != lifecycle.FixedKeys {
+		return nil
+	}
+	return []string{service + " rotates its signing key by itself, and its tokens will then be rejected: " +
+		"add the provider again with --replace and without --jwks, so that the nodes fetch its keys"}
+}
+
+// managedKubernetes returns the name of the service whose clusters have this issuer, or "".
+func managedKubernetes(issuer string) string {
+	host, _, _ := strings.Cut(strings.TrimPrefix(strings.ToLower(issuer), "https://"), "/")
+	switch {
+	case strings.HasPrefix(host, "oidc.eks."), strings.HasPrefix(host, "oidc-eks."):
+		return "EKS"
+	case host == "container.googleapis.com":
+		return "GKE"
+	case strings.HasSuffix(host, "oic.prod-aks.azure.com"):
+		return "AKS"
+	}
+	return ""
 }
 
 // inheritsPeople reports whether people may have logged in under a provider's name at another issuer.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/idp/idptest"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -71,5 +72,23 @@ func TestJobSignsWithItsToken(t *testing.T) {
 	refused(t, n.ask("admin", "POST", wire.Path(wire.PathRemoveIDP, "github"), struct{}{}), wire.IDPNotFound)
 	if p := get[wire.Principal](t, n.ask("admin", "GET", wire.Path(wire.PathPrincipal, "ci-job"), nil)); len(p.JWTs) != 0 {
 		t.Errorf("the principal keeps %v", p.JWTs)
+	}
+}
+
+func TestFixedKeysOfManagedKubernetesGetWarning(t *testing.T) {
+	for issuer, want := range map[string]string{
+		"https://oidc.eks.eu-west-1.amazonaws.com/id/0123":                      "EKS",
+		"https://oidc-eks.eu-west-1.api.aws/id/0123":                            "EKS",
+		"https://container.googleapis.com/v1/projects/p/locations/l/clusters/c": "GKE",
+		"https://westeurope.oic.prod-aks.azure.com/tenant/cluster/":             "AKS",
+		"https://kubernetes.default.svc":                                        "",
+	} {
+		warnings := fixedKeyWarnings(&command.AddIDP{Issuer: issuer, Source: lifecycle.FixedKeys})
+		if service, _, _ := strings.Cut(strings.Join(warnings, ""), " "); service != want {
+			t.Errorf("%s: got %q, want a warning about %q", issuer, warnings, want)
+		}
+		if warnings := fixedKeyWarnings(&command.AddIDP{Issuer: issuer}); len(warnings) > 0 {
+			t.Errorf("%s with fetched keys: got %q", issuer, warnings)
+		}
 	}
 }
