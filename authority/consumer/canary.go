@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"context"
-	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
@@ -151,5 +150,5 @@ func newECDSADecoy(curve elliptic.Curve) (decoySigner, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a throw-away key: %w", err)
 	}
-	return func(tbs []byte) ([]byte, error) { return private.Sign(rand.Reader, tbs, crypto.Hash(0)) }, nil
+	return func(tbs []byte) ([]byte, error) { return ecdsa.SignASN1(rand.Reader, private, tbs) }, nil
 }
