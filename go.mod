@@ -3,7 +3,7 @@ module github.com/chancery-project/chancery
 go 1.26.0
 
 require (
-	filippo.io/age v1.4.0
+	filippo.io/age v1.3.2 // v1.4.0 encrypts to hardware keys in a format that installed plugins cannot decrypt
 	filippo.io/mldsa v1.0.0
 	github.com/BurntSushi/toml v1.6.0
 	github.com/CycloneDX/cyclonedx-go v0.12.0
