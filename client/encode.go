@@ -16,7 +16,8 @@ func encode(body any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
 	}
-	if bytes.Contains(b, []byte(`\ufffd`)) {
+	// Go 1.26 escapes the replacement character, and Go 1.27 does not.
+	if bytes.Contains(b, []byte(`\ufffd`)) || bytes.ContainsRune(b, utf8.RuneError) {
 		if field := notUTF8(reflect.ValueOf(body), ""); field != "" {
 			return nil, fmt.Errorf("encode the request: %s is not UTF-8", field)
 		}
