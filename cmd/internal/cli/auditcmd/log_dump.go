@@ -102,9 +102,7 @@ func sameOutput(a, b string) bool {
 	if isStdout(a) || isStdout(b) {
 		return isStdout(a) && isStdout(b)
 	}
-	absA, errA := filepath.Abs(a)
-	absB, errB := filepath.Abs(b)
-	return cmdutil.SameFile(a, b) || (errA == nil && errB == nil && absA == absB)
+	return cmdutil.SamePath(a, b)
 }
 
 // writeDump writes the events that read produces to --out.

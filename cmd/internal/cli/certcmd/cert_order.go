@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -104,7 +103,7 @@ func issueCert(s *cmdutil.Session) error {
 		return err
 	}
 	for _, out := range []string{"out", "root-out"} {
-		if file != "" && filepath.Clean(file) == filepath.Clean(s.String(out)) {
+		if file != "" && cmdutil.SamePath(file, s.String(out)) {
 			return cmdutil.Usagef("--%s and --key-out name the same file", out)
 		}
 	}
@@ -330,7 +329,7 @@ func refusePlan(s *cmdutil.Session, shortForm bool) error {
 }
 
 func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
-	if root := s.String("root-out"); cmdutil.IsPKCS12(root) && filepath.Clean(root) == filepath.Clean(s.String("out")) {
+	if root := s.String("root-out"); cmdutil.IsPKCS12(root) && cmdutil.SamePath(root, s.String("out")) {
 		return 0, cmdutil.Usagef("--out and --root-out name the same file")
 	}
 	if err := cmp.Or(s.ProtectKeys(s.String("out"), s.String("root-out")), s.ProtectKeystore(s.String("root-out"))); err != nil {

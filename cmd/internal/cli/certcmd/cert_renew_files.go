@@ -57,7 +57,7 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 		return f, cmdutil.Usagef("chancery cert renew requires --key-file FILE, unless the certificate is in a .p12 or .pfx file")
 	}
 	root := s.String("root-out")
-	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) || (cmdutil.IsPKCS12(root) && filepath.Clean(root) == filepath.Clean(out)) {
+	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) || (cmdutil.IsPKCS12(root) && cmdutil.SamePath(root, out)) {
 		return f, cmdutil.Usagef("--root-out names the certificate's file: choose another one")
 	}
 	f = renewalFiles{s: s, in: in, out: out, keyFile: keyFile}

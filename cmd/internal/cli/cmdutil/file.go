@@ -175,6 +175,18 @@ func SameFile(a, b string) bool {
 	return err == nil && os.SameFile(x, y)
 }
 
+// SamePath is like SameFile, but also for a file that does not exist yet.
+func SamePath(a, b string) bool {
+	if filepath.Clean(a) == filepath.Clean(b) || SameFile(a, b) {
+		return true
+	}
+	dirA, baseA := filepath.Split(a)
+	dirB, baseB := filepath.Split(b)
+	x, errA := os.Stat(dirA + ".")
+	y, errB := os.Stat(dirB + ".")
+	return baseA == baseB && errA == nil && errB == nil && os.SameFile(x, y)
+}
+
 // ReplacePublicFile replaces a file with mode 0644 in one step, so that readers get either the
 // old or the new text.
 func ReplacePublicFile(file string, b []byte) error {
