@@ -2,7 +2,6 @@ package cmdutil
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"os"
 )
@@ -10,40 +9,36 @@ import (
 // maxTempMemory is the size at which a TempBuffer moves its content to a file.
 const maxTempMemory = 1 << 20
 
-// A TempBuffer stores data of any size in a temporary file. Where no such file can be created, as in a
-// container with a read-only root, the data stays in memory. The zero value is empty.
+// A TempBuffer stores data of any size in a temporary file. What that file cannot take stays in memory,
+// as in a container whose /tmp is read-only or small. The zero value is empty.
 type TempBuffer struct {
 	memory bytes.Buffer // what follows the content of file
 	file   *os.File
-	noFile bool // creating the file has failed
+	failed bool // the file could not be created or written
 }
 
-// Write appends p.
+// Write appends p, and never fails.
 func (b *TempBuffer) Write(p []byte) (int, error) {
 	b.memory.Write(p)
-	if b.memory.Len() < maxTempMemory || !b.createFile() {
-		return len(p), nil
-	}
-	if _, err := b.memory.WriteTo(b.file); err != nil {
-		return 0, fmt.Errorf("store the result until it is complete: %w; set TMPDIR to a directory with more space", err)
+	if b.memory.Len() >= maxTempMemory && !b.failed {
+		b.failed = b.moveToFile() != nil
 	}
 	return len(p), nil
 }
 
-// createFile reports whether the buffer has a file.
-func (b *TempBuffer) createFile() bool {
-	if b.file != nil || b.noFile {
-		return !b.noFile
+// moveToFile leaves the bytes that it cannot write in memory.
+func (b *TempBuffer) moveToFile() error {
+	if b.file == nil {
+		file, err := os.CreateTemp("", ".chancery-output-*")
+		if err != nil {
+			return err
+		}
+		// Without a name, the file cannot outlast a killed process. Windows refuses this, so Close tries again.
+		_ = os.Remove(file.Name())
+		b.file = file
 	}
-	file, err := os.CreateTemp("", ".chancery-output-*")
-	if err != nil {
-		b.noFile = true
-		return false
-	}
-	// Without a name, the file cannot outlast a killed process. Windows refuses this, so Close tries again.
-	_ = os.Remove(file.Name())
-	b.file = file
-	return true
+	_, err := b.memory.WriteTo(b.file)
+	return err
 }
 
 // Reader returns the content. The buffer must not be written afterwards.
