@@ -2,7 +2,9 @@ package fileformat
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/shell"
@@ -27,7 +29,7 @@ func (f File) Conversion(related []File) string {
 	if openssl == "" {
 		return ""
 	}
-	in, out := shell.Quote(f.Name), f.copyName("converted", filepath.Ext(f.Name))
+	in, out := shell.Quote(f.Name), f.copyName("", filepath.Ext(f.Name))
 	switch implied := Implied(f.Name); implied {
 	case PEM:
 		return fmt.Sprintf("%s -inform DER -in %s -out %s", openssl, in, out)
@@ -57,9 +59,9 @@ func (f File) Conversion(related []File) string {
 func (f File) convertEach(command string) string {
 	extension := filepath.Ext(f.Name)
 	if f.FitsDER() {
-		return fmt.Sprintf("%s -in %s -out %s", command, shell.Quote(f.Name), f.copyName("converted", extension))
+		return fmt.Sprintf("%s -in %s -out %s", command, shell.Quote(f.Name), f.copyName("", extension))
 	}
-	return f.forEachBlock(command + " -out " + f.copyName("$n", extension))
+	return f.forEachBlock(command + " -out " + f.copyName("-$n", extension))
 }
 
 // exportKeystore writes PKCS#12, which Java reads as a keystore and cert renew can renew.
@@ -72,7 +74,7 @@ func (f File) exportKeystore(related []File) string {
 			key = shell.Quote(other.Name)
 		}
 	}
-	return fmt.Sprintf("openssl pkcs12 -export -in %s -inkey %s -out %s", cert, key, f.copyName("converted", ".p12"))
+	return fmt.Sprintf("openssl pkcs12 -export -in %s -inkey %s -out %s", cert, key, f.copyName("", ".p12"))
 }
 
 // importTrustStore uses keytool, because Java ignores the certificates that OpenSSL 3.0 exports without
@@ -94,13 +96,22 @@ func (f File) forEachBlock(command string) string {
 	return fmt.Sprintf("for n in $(seq %d); do awk -v n=$n '/^-----BEGIN/ {i++} i == n' <%s | %s; done", f.objects(), shell.Quote(f.Name), command)
 }
 
-// copyName returns the shell word for STEM-SUFFIX.EXTENSION. The shell expands suffix.
+// copyName returns the shell word for STEM-converted.EXTENSION, with suffix before the extension. The
+// shell expands suffix. If a file's name already begins like that, the stem gets a number, because
+// OpenSSL would overwrite a keystore, and keytool would keep trusting an old store's roots.
 func (f File) copyName(suffix, extension string) string {
-	stem := strings.TrimSuffix(f.Name, filepath.Ext(f.Name))
+	dir, base := filepath.Split(f.Name)
+	stem := strings.TrimSuffix(base, filepath.Ext(base))
 	if stem == "" {
-		stem = f.Name // such as .keystore
+		stem = base // such as .keystore
 	}
-	word := shell.Quote(stem+"-") + suffix
+	existing, _ := os.ReadDir(dir + ".") // the command is only advice, so an unreadable directory counts as empty
+	unused := stem + "-converted"
+	isTaken := func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), unused) }
+	for n := 2; slices.ContainsFunc(existing, isTaken); n++ {
+		unused = fmt.Sprintf("%s-converted%d", stem, n)
+	}
+	word := shell.Quote(dir+unused) + suffix
 	if extension != "" {
 		word += shell.Quote(extension)
 	}

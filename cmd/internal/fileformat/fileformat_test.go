@@ -9,6 +9,7 @@ import (
 	"math/big"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -101,14 +102,14 @@ func TestConversion(t *testing.T) {
 		want      files
 	}{
 		"chain":       {".der", encode(labelCertificate, leaf, ca1), "", files{"-converted.der": leaf}},
-		"roots":       {".DER", encode(labelCertificate, ca1, ca2), "", files{"-1.DER": ca1, "-2.DER": ca2}},
-		"CRLs":        {".der", encode(labelCRL, crl1, crl2), "", files{"-1.der": crl1, "-2.der": crl2}},
+		"roots":       {".DER", encode(labelCertificate, ca1, ca2), "", files{"-converted-1.DER": ca1, "-converted-2.DER": ca2}},
+		"CRLs":        {".der", encode(labelCRL, crl1, crl2), "", files{"-converted-1.der": crl1, "-converted-2.der": crl2}},
 		"request":     {".der", encode(labelRequest, request), "", files{"-converted.der": request}},
 		"private key": {".pk8", encode(labelPrivateKey, private), "", files{"-converted.pk8": private}},
-		"public keys": {".der", encode(labelPublicKey, public, public), "", files{"-1.der": public, "-2.der": public}},
+		"public keys": {".der", encode(labelPublicKey, public, public), "", files{"-converted-1.der": public, "-converted-2.der": public}},
 		"to PEM":      {".pem", public, "", files{"-converted.pem": encode(labelPublicKey, public)}},
 		"PKCS#7":      {".p7b", encode(labelCertificate, leaf, ca1), "", files{"-converted.p7b": ca1}},
-		"PKCS#7 CRLs": {".p7c", encode(labelCRL, crl1, crl2), "", files{"-1.p7c": crl1, "-2.p7c": crl2}},
+		"PKCS#7 CRLs": {".p7c", encode(labelCRL, crl1, crl2), "", files{"-converted-1.p7c": crl1, "-converted-2.p7c": crl2}},
 		"keystore":    {".jks", encode(labelCertificate, leaf, ca1), " -passout pass:test -certpbe NONE", files{"-converted.p12": ca1}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -127,5 +128,15 @@ func TestConversion(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestConversionSparesExistingFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "app-converted.p12", nil)
+	write(t, "app-converted2-1.der", nil)
+	file := write(t, "app.jks", encode(labelPrivateKey, must(x509.MarshalPKCS8PrivateKey(pkitest.Key(t)))))
+	if got := file.Conversion(nil); !strings.HasSuffix(got, " -out app-converted3.p12") {
+		t.Errorf("got %s", got)
 	}
 }
