@@ -143,6 +143,9 @@ func (f File) Misnamed() bool {
 // FitsDER reports whether one DER file can replace the file. A certificate counts without its chain.
 func (f File) FitsDER() bool { return f.leaf || f.objects() == 1 }
 
+// HasChain reports whether the file has a certificate and its intermediates.
+func (f File) HasChain() bool { return f.leaf && f.objects() > 1 }
+
 // objects counts the blocks of a PEM file. It returns 1 for any other or unreadable file.
 func (f File) objects() int {
 	file, err := os.Open(f.Name)

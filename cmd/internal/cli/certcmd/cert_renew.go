@@ -121,7 +121,7 @@ func renewCert(s *cmdutil.Session) error {
 
 // checkRenewalFormat rejects or reports a --der that does not apply to the certificate's file.
 func checkRenewalFormat(s *cmdutil.Session, out string) error {
-	if s.WritesDER(out) && !s.IsSet("root-out") && fileformat.Inspect(out).Format == fileformat.PEM {
+	if s.WritesDER(out) && fileformat.Inspect(out).Format == fileformat.PEM {
 		s.Notef("warning: a renewal keeps a file's format; to get DER instead of the PEM in %s, give --out a new file", out)
 	}
 	return s.CheckDERFlag(out, s.String("root-out"))

@@ -37,8 +37,11 @@ func (s *Session) WarnOfMisnamedFiles() {
 		if remedies == nil {
 			remedies = []string{"choose another name"}
 		}
-		s.WarnAlways([]string{fmt.Sprintf("warning: %s is %s, but its name implies %s; %s",
-			file.Name, file.Format, fileformat.Implied(file.Name), strings.Join(remedies, "; "))})
+		implied := string(fileformat.Implied(file.Name))
+		if fileformat.Implied(file.Name) == fileformat.DER && file.HasChain() {
+			implied += ", which cannot hold its issuing CA"
+		}
+		s.WarnAlways([]string{fmt.Sprintf("warning: %s is %s, but its name implies %s; %s", file.Name, file.Format, implied, strings.Join(remedies, "; "))})
 	}
 }
 
@@ -61,7 +64,7 @@ func (s *Session) formatOption(flag Flag, file fileformat.File) string {
 	case format != nil && slices.Contains(format.values, value):
 		return fmt.Sprintf("to write %s, use --format %s", implied, value)
 	case implied == fileformat.DER && FindFlag(s.flags, "der") != nil && !s.Bool("der") && file.FitsDER():
-		return "to write DER, add --der"
+		return "to write a new file as DER, add --der"
 	case flag.pkcs12 && (implied == fileformat.JKS || implied == fileformat.PKCS12):
 		return fmt.Sprintf("to write PKCS#12, which Java reads, give --%s a name that ends in .p12", flag.name)
 	}
