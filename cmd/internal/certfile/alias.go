@@ -69,13 +69,20 @@ func Alias(der []byte, password string) string {
 			}
 			for _, attribute := range bag.Attributes {
 				var name friendlyName
-				var alias string
-				if pbe.Unmarshal(attribute.FullBytes, &name) == nil && name.Type.Equal(oidFriendlyName) &&
-					len(name.Values) == 1 && pbe.Unmarshal(name.Values[0].FullBytes, &alias) == nil {
-					return alias
+				if pbe.Unmarshal(attribute.FullBytes, &name) == nil && name.Type.Equal(oidFriendlyName) && len(name.Values) == 1 {
+					return decodeUTF16(name.Values[0].Bytes)
 				}
 			}
 		}
 	}
 	return ""
+}
+
+// decodeUTF16 decodes a BMPString as Java does. encoding/asn1 refuses surrogate pairs.
+func decodeUTF16(text []byte) string {
+	units := make([]uint16, len(text)/2)
+	for i := range units {
+		units[i] = binary.BigEndian.Uint16(text[2*i:])
+	}
+	return string(utf16.Decode(units))
 }
