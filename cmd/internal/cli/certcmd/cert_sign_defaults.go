@@ -48,9 +48,6 @@ func setSigningDefaults(s *cmdutil.Session, file string, csr []byte) error {
 		return cmdutil.Usagef("a request from stdin requires --out FILE")
 	case !s.IsSet("out"):
 		out := strings.TrimSuffix(file, filepath.Ext(file)) + certificateExtension(s)
-		if out == file && s.Bool("der") {
-			return cmdutil.Usagef("the certificate would replace the request %s: add --out FILE", file)
-		}
 		if err := checkDefaultOut(s, out, flattenNames(names)[0]); err != nil {
 			return err
 		}
