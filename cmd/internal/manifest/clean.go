@@ -33,7 +33,7 @@ func (d *decoder) cleanSettings(e *entry[lifecycle.Settings]) {
 	if b := s.Backup; b != nil && !e.set["backup.every"] && !e.set["backup.keep"] && len(b.Recipients) == 0 {
 		s.Backup = nil
 	}
-	d.check(e.at, InlineFiles(s, d.readFile))
+	d.file.settingsErr = InlineFiles(s, d.readFile)
 }
 
 func (d *decoder) cleanIDP(e *entry[IDP]) {

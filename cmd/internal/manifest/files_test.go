@@ -50,9 +50,6 @@ func TestWebhookCAFromFile(t *testing.T) {
 			t.Errorf("%q became %q, %v", inline, got, err)
 		}
 	}
-	if _, err := Parse("pki.toml", []byte(config), readTestFile); err == nil || !strings.Contains(err.Error(), "the ca of webhook chat") {
-		t.Errorf("a missing file: got %v", err)
-	}
 }
 
 func TestBackupRecipientsFromFile(t *testing.T) {

@@ -34,6 +34,10 @@ type File struct {
 	issuers    map[string]*entry[Issuer]
 	keys       map[string]*entry[Key]
 	consumers  map[string]*entry[Consumer]
+
+	// settingsErr is the error of InlineFiles. The plan reports it, so that apply exits with the same
+	// code as when the cluster refuses an invalid inline value.
+	settingsErr error
 }
 
 // An entry is the table of one object.

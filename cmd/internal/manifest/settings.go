@@ -18,7 +18,7 @@ import (
 // public_url. The approval rules come later, because they refer to principals.
 func (p *planner) planSettings() {
 	e, have := p.file.settings, p.state.settings
-	if e == nil {
+	if e == nil || !p.check(e.at, p.file.settingsErr) {
 		return
 	}
 	want := e.over(have)

@@ -274,7 +274,7 @@ func setCluster(s *cmdutil.Session) error {
 		return cmdutil.Usagef("chancery cluster set needs NAME=VALUE, or --file with settings")
 	}
 	if err := inlineFiles(changes, s.String("file")); err != nil {
-		return cmdutil.Usagef("%v", err)
+		return err
 	}
 	c, err := s.Client()
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/manifest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // A Setting documents a cluster setting for help and the reference.
@@ -75,10 +76,10 @@ func inlineFiles(changes map[string]any, file string) error {
 		}
 		var settings lifecycle.Settings
 		if err := userinput.JSON("the command line", encoded, &settings); err != nil {
-			return err
+			return cmdutil.Usagef("%v", err)
 		}
 		if err := manifest.InlineFiles(&settings, manifest.FileReader(file)); err != nil {
-			return err
+			return wire.Errorf(wire.Invalid, "%v", err) // as the cluster refuses an invalid inline value
 		}
 		if isWebhooks {
 			changes[name] = settings.Webhooks
