@@ -3,6 +3,7 @@ package userinput
 import (
 	"bytes"
 	"encoding"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -111,6 +112,9 @@ func complaint(field string, value []byte, err error) string {
 	about := ""
 	if field != "" {
 		about = fmt.Sprintf(" in %q", field)
+	}
+	if notBase64, ok := errors.AsType[base64.CorruptInputError](err); ok {
+		err = notBase64 // Go 1.27 wraps it in an UnmarshalTypeError
 	}
 	var typ *json.UnmarshalTypeError
 	switch {

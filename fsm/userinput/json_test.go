@@ -79,3 +79,13 @@ func TestJSONRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestJSONExplainsInvalidBase64(t *testing.T) {
+	var v struct {
+		Digest []byte `json:"digest"`
+	}
+	err := JSON("file", []byte(`{"digest":"ab_-"}`), &v)
+	if err == nil || !strings.Contains(err.Error(), `in "digest": illegal base64 data`) {
+		t.Errorf("got %v, want an error about base64", err)
+	}
+}

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -118,7 +119,10 @@ func escaped(b []byte) (rune, bool) {
 func describe(err error) error {
 	var typ *json.UnmarshalTypeError
 	var syntax *json.SyntaxError
+	var notBase64 base64.CorruptInputError
 	switch {
+	case errors.As(err, &notBase64): // Go 1.27 wraps it in an UnmarshalTypeError
+		return Errorf(Malformed, "%v", notBase64)
 	case errors.As(err, &typ) && typ.Field != "":
 		return Errorf(Malformed, "field %q: a %s stands where a %s belongs", typ.Field, typ.Value, jsonType(typ.Type.Kind().String()))
 	case errors.As(err, &typ):
@@ -128,8 +132,8 @@ func describe(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
 		return Errorf(Malformed, "the body is cut off in the middle of the JSON")
 	}
-	// These errors come from our UnmarshalText methods or from base64, or report an unknown
-	// field, for which encoding/json has no type.
+	// These errors come from our UnmarshalText methods, or report an unknown field,
+	// for which encoding/json has no type.
 	e := Errorf(Malformed, "%s", strings.TrimPrefix(err.Error(), "json: "))
 	e.Unrecognized = strings.HasPrefix(err.Error(), "json: unknown field ")
 	return e

@@ -176,3 +176,13 @@ func TestDecodeMarksUnrecognizedFields(t *testing.T) {
 		}
 	}
 }
+
+func TestDecodeExplainsInvalidBase64(t *testing.T) {
+	var v struct {
+		Digest []byte `json:"digest"`
+	}
+	err := Decode(strings.NewReader(`{"digest":"ab_-"}`), 100, &v)
+	if CodeOf(err) != Malformed || !strings.Contains(err.Error(), "illegal base64 data at input byte 2") {
+		t.Errorf("got %v, want an error about base64", err)
+	}
+}
