@@ -12,7 +12,8 @@
 //
 // A chat server may refuse a message for its size or content. The batch is then split, a single event is
 // shortened, and finally a fixed notice takes its place. The event is skipped only if the server accepts that
-// notice. Otherwise the fault is not the event's, and it is retried as after any other failure.
+// notice, and then still refuses the event. If it refuses the notice, the fault is not the event's, and it is
+// retried as after any other failure.
 //
 // Threat model. Whoever can configure webhooks can make the leader connect to a host. So
 // only HTTPS with a verified certificate is allowed, or HTTP to the node itself, without

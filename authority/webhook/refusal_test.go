@@ -138,6 +138,29 @@ func TestServerThatRefusesEverythingLosesNothing(t *testing.T) {
 	}
 }
 
+func TestOutageThatEndsBeforeNoticeLosesNothing(t *testing.T) {
+	for _, outage := range [][]int{{400, 400}, {400, 400, 502, 502}} {
+		t.Run(fmt.Sprint(outage), func(t *testing.T) {
+			f, s := build(t), newSlack(t)
+			requests := 0
+			s.filter = func(string) int {
+				requests++
+				if requests <= len(outage) {
+					return outage[requests-1]
+				}
+				return http.StatusOK
+			}
+			f.hooks(s.hook("chat", "key.created"))
+			f.key("first", "web")
+			sender, _ := f.start()
+			f.caughtUp()
+			if got := len(s.with("key first")); got != 1 || sender.Skipped.Load() != 0 {
+				t.Errorf("the event arrived %d times, and %d were skipped", got, sender.Skipped.Load())
+			}
+		})
+	}
+}
+
 func TestSignedEventIsNeverSkipped(t *testing.T) {
 	f := build(t)
 	r := receive(t, func(n int) int {

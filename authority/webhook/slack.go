@@ -29,6 +29,8 @@ type slackRunner struct {
 	// refused holds the texts that the server has refused for the current event or reminder, so that a retry
 	// after another failure, such as a rate limit, continues with the next one.
 	refused map[string]error
+	// announced is the short text for which the server has accepted the notice of a skip, or "".
+	announced string
 	// skipped is what has been skipped since the last call of advance.
 	skipped lifecycle.SkippedMessages
 }
@@ -125,22 +127,39 @@ func (r *slackRunner) deliver(ctx context.Context, v *state.View, p paragraph) e
 		}
 		if err == nil {
 			r.sender.Sent.Add(1)
-			clear(r.refused)
+			r.resetRefusals()
 		}
 		return err
 	}
-	cause := r.refused[short]
-	err := r.post(ctx, skipNotice())
-	if err == nil || refusesContent(err) {
-		clear(r.refused)
+	if r.announced != short {
+		if err := r.post(ctx, skipNotice()); err != nil {
+			if refusesContent(err) {
+				r.resetRefusals()
+			}
+			return err
+		}
+		r.announced = short
 	}
-	if err != nil {
-		return err
+	// The notice has shown that the server works now. The earlier refusals may have been due to an outage.
+	cause := r.post(ctx, short)
+	switch {
+	case cause == nil:
+		r.sender.Sent.Add(1)
+		r.resetRefusals()
+		return nil
+	case !refusesContent(cause):
+		return cause
 	}
+	r.resetRefusals()
 	r.sender.config.Log.Error("skipped a message that a chat server refuses", "webhook", r.hook.Name, "kind", p.kind, "index", p.index, "count", p.count, "err", cause)
 	r.sender.Skipped.Add(p.count)
 	r.skipped = lifecycle.SkippedMessages{Count: r.skipped.Count + p.count, At: r.now(), Kind: p.kind, Why: cause.Error()}
 	return nil
+}
+
+func (r *slackRunner) resetRefusals() {
+	clear(r.refused)
+	r.announced = ""
 }
 
 // advance marks the entries up to index as done, and counts what was skipped. Both change together, so that a
