@@ -123,3 +123,27 @@ func TestStuckHolderDelaysAllReplacementsOnce(t *testing.T) {
 		})
 	}
 }
+
+// Frequent passes must not renew the pause of all transport keys before it ends.
+func TestThrottledAdoptionDoesNotExcludeHolder(t *testing.T) {
+	c := newCustodyCluster(t)
+	keys := c.createKeys(1)
+	for _, n := range c.nodes {
+		n.store.Fail(hsmtest.OpLocate, hsm.ErrBusy, -1)
+	}
+	c.create(&authority.SharingSpec{PublicKey: spkiOf(newP256()), Object: "pkcs11:object=bought"})
+	passes := func(count int) {
+		for range count {
+			for _, n := range c.nodes {
+				n.r.pass(t.Context())
+			}
+			c.Pass(t, 300*time.Millisecond)
+		}
+	}
+	passes(1)
+	c.replaceKeys(keys)
+	passes(20)
+	if c.View().Version(keys[0], 2).Shared.SPKI == nil {
+		t.Error("the replacement has not been generated")
+	}
+}

@@ -78,6 +78,7 @@ func (r *Reconciler) stepTransfer(ctx context.Context, view *state.View, t *life
 		// The nodes may share a quota. With a growing backoff, this one would lose its share, and the
 		// other holders would stop waiting for it.
 		r.throttledUntil = r.Clock().Add(firstDelay)
+		a.backoff.until = r.throttledUntil // an adoption does not wait in mayAnnounce
 		r.queued = true
 		if !a.throttled {
 			r.Log.Warn("key transfer is throttled; retrying every second", "key", t.Key, "version", t.Version, "err", err)
