@@ -12,11 +12,15 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"math/big"
+	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -73,6 +77,24 @@ func certified(t testing.TB, parent *CA, name string, own crypto.Signer) *CA {
 	}
 	c.Cert = create(t, template, by, c.Key, key)
 	return c
+}
+
+// ExcludingMappedAddresses returns the DER of another certificate for a root. It has a name constraint
+// for ::ffff:0:0/96, which crypto/x509 refuses to parse from Go 1.27 on.
+func (c *CA) ExcludingMappedAddresses(t testing.TB) []byte {
+	t.Helper()
+	const header = "\x30\x26\xa1\x24\x30\x22\x87\x20"
+	address := netip.MustParseAddr("::ffff:0.0.0.0").AsSlice()
+	template := *c.Cert
+	template.ExtraExtensions = []pkix.Extension{{
+		Id:    asn1.ObjectIdentifier{2, 5, 29, 30},
+		Value: slices.Concat([]byte(header), address, net.CIDRMask(96, 128)),
+	}}
+	der, err := x509.CreateCertificate(rand.Reader, &template, &template, c.Key.Public(), c.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return der
 }
 
 // Issue makes a certificate for a host, that change may add to.

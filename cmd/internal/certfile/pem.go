@@ -25,7 +25,7 @@ func RenewPEM(text []byte, r Renewal) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if certs[i], err = x509.ParseCertificate(der); err != nil {
+		if certs[i], err = userinput.ParseCertificate(der); err != nil {
 			return nil, err
 		}
 	}

@@ -78,6 +78,19 @@ func TestRenewPEM(t *testing.T) {
 	}
 }
 
+func TestRenewPEMWithMappedAddressConstraint(t *testing.T) {
+	root := pkitest.Root(t, "root")
+	c := map[string]*x509.Certificate{
+		"root": {Raw: root.ExcludingMappedAddresses(t)},
+		"old":  root.Issue(t, "a.test", nil).Cert,
+		"new":  root.Issue(t, "a.test", nil).Cert,
+	}
+	got, err := RenewPEM([]byte(expand(c, "$old$root")), Renewal{Old: c["old"], New: c["new"], Now: time.Now()})
+	if want := expand(c, "$new$root"); err != nil || string(got) != want {
+		t.Errorf("got %v\n%s\nwant\n%s", err, got, want)
+	}
+}
+
 func FuzzRenewPEM(f *testing.F) {
 	c := testCertificates(f)
 	r := Renewal{Old: c["old"], New: c["new"], Chain: []*x509.Certificate{c["ca2"]}, Now: time.Now()}

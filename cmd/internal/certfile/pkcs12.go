@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/cmd/internal/certfile/internal/pbe"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 var (
@@ -239,7 +240,7 @@ func findSlots(safes []safe) (slots []slot, certs []*x509.Certificate, err error
 				bag.has(oidJavaTrusted) && !bag.has(oidLocalKeyID) {
 				continue
 			}
-			cert, err := x509.ParseCertificate(bag.Value.Content)
+			cert, err := userinput.ParseCertificate(bag.Value.Content)
 			if err != nil {
 				return nil, nil, err
 			}

@@ -1,7 +1,6 @@
 package keyfile
 
 import (
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -73,7 +72,7 @@ func blocksToJWKS(file string, blocks []userinput.Block) (string, error) {
 }
 
 func publicJWKOf(der []byte) (jose.JSONWebKey, error) {
-	if cert, err := x509.ParseCertificate(der); err == nil {
+	if cert, err := userinput.ParseCertificate(der); err == nil {
 		der = cert.RawSubjectPublicKeyInfo
 	}
 	key, err := userinput.PublicKey("", der)

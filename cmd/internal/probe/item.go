@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -149,8 +150,11 @@ func (it *item) verifyX509(serial lifecycle.Serial) (_ []byte, err error) {
 	if !bytes.Equal(leaf.SerialNumber.Bytes(), bytes.TrimLeft(serial[:], "\x00")) {
 		return nil, errSerial
 	}
-	if it.chain, err = x509.ParseCertificates(bytes.Join(it.Chain, nil)); err != nil {
-		return nil, err
+	it.chain = make([]*x509.Certificate, len(it.Chain))
+	for n, der := range it.Chain {
+		if it.chain[n], err = userinput.ParseCertificate(der); err != nil {
+			return nil, err
+		}
 	}
 	if len(it.chain) == 0 || leaf.CheckSignatureFrom(it.chain[0]) != nil {
 		return nil, errors.New("the chain does not start with the certificate's issuer")

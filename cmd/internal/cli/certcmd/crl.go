@@ -175,7 +175,7 @@ func crlFileView(crls []*x509.RevocationList, installed [][]byte, changed bool) 
 	file.Changed = changed
 	v := output.View{Value: &file, Header: []string{"ISSUER", "NUMBER", "ENTRIES", "EXPIRES", "UPDATED"}}
 	for _, l := range crls {
-		r := row{Issuer: l.Issuer.String(), Number: l.Number.String(), Entries: len(l.RevokedCertificateEntries), NextUpdate: wire.AsTime(l.NextUpdate),
+		r := row{Issuer: userinput.FormatName(l.Issuer), Number: l.Number.String(), Entries: len(l.RevokedCertificateEntries), NextUpdate: wire.AsTime(l.NextUpdate),
 			Updated: !slices.ContainsFunc(installed, func(der []byte) bool { return bytes.Equal(der, l.Raw) })}
 		file.CRLs = append(file.CRLs, r)
 		v.AddRow(r.Issuer, r.Issuer, r.Number, strconv.Itoa(r.Entries), output.Time(r.NextUpdate), output.YesNo(r.Updated))

@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -26,7 +27,7 @@ func (sel selection) phrase() string {
 	for _, cert := range sel.untracked {
 		names := flattenNames(pki.CertificateNames(cert))
 		if len(names) == 0 {
-			names = []string{cmp.Or(cert.Subject.String(), "serial "+cert.SerialNumber.Text(16))}
+			names = []string{cmp.Or(userinput.FormatName(cert.Subject), "serial "+cert.SerialNumber.Text(16))}
 		}
 		all = append(all, names)
 	}

@@ -162,7 +162,7 @@ func (f *find) identify() {
 	case f.Token != nil:
 		f.kid = f.Token.KID
 	case f.X509 != nil:
-		cert, err := x509.ParseCertificate(f.X509)
+		cert, err := userinput.ParseCertificate(f.X509)
 		facts, errFacts := lifecycle.ReadCertificate(f.X509)
 		if err != nil || errFacts != nil {
 			return // only its key can match
@@ -290,7 +290,7 @@ func (f *find) signer(found matches) string {
 	}
 	for _, hash := range f.issuers {
 		for _, ca := range found.of(hash, wire.MatchIssuer) {
-			cert, errCert := x509.ParseCertificate(f.X509)
+			cert, errCert := userinput.ParseCertificate(f.X509)
 			key, errKey := x509.ParsePKIXPublicKey(ca.PublicKey)
 			if errCert == nil && errKey == nil && (&x509.Certificate{PublicKey: key}).CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) == nil {
 				return ca.ID
