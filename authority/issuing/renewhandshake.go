@@ -54,7 +54,7 @@ func (p *HandshakeProof) checkRequest(row *lifecycle.Certificate, cert *x509.Cer
 func repeatsCommonName(requested string, cert *x509.Certificate) bool {
 	n := pki.CertificateNames(cert)
 	issued := slices.Concat([]string{"", cert.Subject.CommonName}, n.DNS, n.IPs, n.URIs, n.Emails, n.UPNs)
-	return slices.ContainsFunc(append(pki.NormalForms(requested), requested), func(name string) bool { return slices.Contains(issued, name) })
+	return slices.ContainsFunc(issued, func(name string) bool { return pki.SameName(requested, name) })
 }
 
 // repeatsNames reports whether requested has the names of cert in any order and spelling. It may omit

@@ -1,8 +1,10 @@
 package issuing
 
 import (
+	"errors"
 	"testing"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -31,5 +33,16 @@ func TestRenewWithoutNamesRequiresRule(t *testing.T) {
 	code(t, renewWithRuleFor("db-*"), string(state.CertificateRefused))
 	if err := renewWithRuleFor("web-*"); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestInvalidNameHasNoProfileHint(t *testing.T) {
+	f := build(t)
+	f.keep()
+	order := f.order(newKey(t))
+	order.Names.DNS = []string{"kafka_1.corp.test"}
+	_, err := f.service.Issue(ctx, order)
+	if refusal, ok := errors.AsType[*authority.Refusal](err); !ok || refusal.Code != state.CertificateRefused || refusal.Hint != "" {
+		t.Errorf("got %#v, want a refusal without a hint", err)
 	}
 }

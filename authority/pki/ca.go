@@ -387,7 +387,9 @@ func checkConstraints(n *lifecycle.NameConstraints) error {
 			if len(host) > 1 && host[0] == '.' {
 				host = host[1:]
 			}
-			if n, err := normalDNS(host); err != nil || n != host {
+			if n, err := normalDNS(host); err != nil {
+				return fmt.Errorf("name constraint %q: %w", s, err)
+			} else if n != host {
 				return fmt.Errorf("name constraint %q is no host name in lower case", s)
 			}
 		}

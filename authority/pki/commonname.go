@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,12 +25,17 @@ func defaultCommonName(r Requester, names *Names) string {
 
 // ruleCommonName returns the first common name that the requester's rule spells out, or "".
 func (o *Order) ruleCommonName() string {
+	return cmp.Or(o.ruleCommonNames()...)
+}
+
+// ruleCommonNames returns the common names of the requester's rule that have no wildcard and one value.
+func (o *Order) ruleCommonNames() (names []string) {
 	for _, pattern := range o.subjectPatterns(oidCommonName) {
 		if values, err := o.Requester.expand(subjectPattern, pattern); err == nil && len(values) == 1 && !strings.Contains(pattern, "*") {
-			return values[0]
+			names = append(names, values[0])
 		}
 	}
-	return ""
+	return names
 }
 
 // namesOnlyRequester reports whether every name has the form REQUESTER.domain or REQUESTER@domain.
@@ -39,17 +45,16 @@ func namesOnlyRequester(r Requester, n *Names) bool {
 		!slices.ContainsFunc(slices.Concat(n.Emails, n.UPNs), func(name string) bool { return !strings.HasPrefix(name, r.Name+"@") })
 }
 
-// normalCommonName returns the requested common name. If that is allowed only as another spelling of
-// an alternative name, it returns the alternative name, because a server may map the requester's
-// spelling to a different account.
+// normalCommonName returns the requested common name. If only another spelling of it is allowed, it
+// returns that one, because a server may map the requester's spelling to a different account.
 func normalCommonName(o Order, names *Names) string {
 	cn := o.Request.CommonName
 	if authorizeCommonName(o, cn, names) == nil {
 		return cn
 	}
-	for _, form := range NormalForms(cn) {
-		if slices.Contains(commonNameCandidates(names), form) {
-			return form
+	for _, other := range slices.Concat(NormalForms(cn), o.ruleCommonNames()) {
+		if SameName(cn, other) && authorizeCommonName(o, other, names) == nil {
+			return other
 		}
 	}
 	return cn

@@ -96,3 +96,45 @@ func TestCommonNameInAnotherSpelling(t *testing.T) {
 		}
 	}
 }
+
+func TestCommonNameWithoutAlternativeNames(t *testing.T) {
+	ca := newRoot(t, lifecycle.ES256).issuing(t, lifecycle.ES256, nil)
+	for _, tt := range []struct {
+		pattern, cn string
+		want        string // "" if it is refused
+	}{
+		{"CN={requester}.corp.test", "WEB-01.corp.test", "web-01.corp.test"},
+		{"CN={requester}.corp.test", "web-01.Corp.Test.", "web-01.corp.test"},
+		{"CN={requester}.corp.test", "WEB-01", "web-01"},
+		{"CN={requester}.corp.test", "WEB-02.corp.test", ""},
+		{"CN={requester}.corp.test", "web-01.corp.test..", ""},
+		{"CN={requester}.Corp.test", "WEB-01.corp.test", "web-01.Corp.test"},
+		{"CN=web-*.corp.test", "WEB-7.corp.test.", "web-7.corp.test"},
+		{"CN=*.corp.test", "WEB-7.corp.test", "WEB-7.corp.test"},
+		{"CN=xn--bcher-kva.corp.test", "Bücher.corp.test", "xn--bcher-kva.corp.test"},
+		{"CN=bücher.corp.test", "xn--bcher-kva.corp.test", "bücher.corp.test"},
+		{"CN=2001:db8::1", "2001:DB8:0::1", "2001:db8::1"},
+		{"CN=ann@corp.test", "ann@CORP.test", "ann@corp.test"},
+		{"CN=ann@corp.test", "ANN@corp.test", ""},
+		{"OU=web", "WEB-01.corp.test", ""}, // dns alone allows no common name
+	} {
+		profile := clientProfile(lifecycle.NameRule{Requester: "*", Variables: true, DNS: []string{"*.corp.test"}, Subject: []string{tt.pattern, "O=Corp"}})
+		r := request(t, keyOf(t, KeyP256), tt.cn, Names{})
+		r.Subject = append(r.Subject, Attribute{oidOrganization, "Corp"})
+		d, err := ca.Draft(Order{Request: r, Requester: webSigner, Profile: profile, Serial: serial(t), Now: now})
+		if (err == nil) != (tt.want != "") {
+			t.Errorf("%s, %q: got %v, want %q", tt.pattern, tt.cn, err, tt.want)
+		}
+		if err != nil {
+			continue
+		}
+		cert := ca.sign(t, d)
+		renewed, err := ca.Draft(Order{Request: r.Renewing(cert, true), Requester: webSigner, Profile: profile, Serial: serial(t), Now: now})
+		if err != nil {
+			t.Fatalf("%s, %q: renew: %v", tt.pattern, tt.cn, err)
+		}
+		if want := "O=Corp,CN=" + tt.want; d.FullSubject() != want || renewed.FullSubject() != want {
+			t.Errorf("%s, %q: got %s and then %s, want %s", tt.pattern, tt.cn, d.FullSubject(), renewed.FullSubject(), want)
+		}
+	}
+}

@@ -96,8 +96,8 @@ func (o *Order) subject(fixed Subject, commonName string) (Subject, error) {
 		switch {
 		case a == cn, !a.isCommonName() && (slices.Contains(fixed, a) || o.allowsAttribute(a)):
 			s = appendNew(s, a)
-		case a.isCommonName() && commonName != "" && slices.Contains(NormalForms(a.Value), commonName):
-			// The normalized name is appended below.
+		case a.isCommonName() && commonName != "" && SameName(a.Value, commonName):
+			s = appendNew(s, cn)
 		case slices.Contains(o.Request.required.subject, a), !a.isCommonName() && len(patterns) > 0:
 			allowed := "no value"
 			if len(patterns) > 0 {

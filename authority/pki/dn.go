@@ -30,6 +30,7 @@ type Subject []Attribute
 
 const (
 	oidCommonName   = "2.5.4.3"
+	oidOrganization = "2.5.4.10"
 	oidCountry      = "2.5.4.6"
 	oidEmailAddress = "1.2.840.113549.1.9.1"
 )
@@ -43,7 +44,7 @@ type attributeType struct {
 
 var attributeTypes = []attributeType{
 	{"CN", oidCommonName, 64, 0},
-	{"O", "2.5.4.10", 64, 0},
+	{"O", oidOrganization, 64, 0},
 	{"OU", "2.5.4.11", 64, 0},
 	{"C", oidCountry, 2, cbasn1.PrintableString},
 	{"ST", "2.5.4.8", 128, 0},

@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -43,6 +46,18 @@ func (n Names) withoutRootDots() Names {
 // ErrName is wrapped by every refusal of a name.
 var ErrName = errors.New("name in the certificate")
 
+// An InvalidNameError refuses names that no profile could allow. It wraps ErrName.
+type InvalidNameError struct {
+	Names string // the name in quotes, or a description of several
+	Cause error
+}
+
+func (e *InvalidNameError) Error() string {
+	return fmt.Sprintf("%v: %s: %v", ErrName, e.Names, e.Cause)
+}
+
+func (e *InvalidNameError) Unwrap() error { return ErrName }
+
 // Normalize converts each name to its only accepted form, removes duplicates and keeps the
 // order. It refuses invalid names.
 func (n Names) Normalize() (out Names, err error) {
@@ -53,7 +68,7 @@ func (n Names) Normalize() (out Names, err error) {
 	}{{n.DNS, &out.DNS, normalDNS}, {n.IPs, &out.IPs, normalIP}, {n.URIs, &out.URIs, normalURI}, {n.Emails, &out.Emails, normalEmail},
 		{n.UPNs, &out.UPNs, normalUPN}} {
 		if len(l.in) > lifecycle.MaxCertificateNames {
-			return out, fmt.Errorf("%w: %d of one kind; at most %d are allowed", ErrName, len(l.in), lifecycle.MaxCertificateNames)
+			return out, &InvalidNameError{fmt.Sprintf("%d of one kind", len(l.in)), fmt.Errorf("at most %d are allowed", lifecycle.MaxCertificateNames)}
 		}
 		for _, s := range l.in {
 			if l.out == &out.DNS && n.repeats(s) {
@@ -65,7 +80,7 @@ func (n Names) Normalize() (out Names, err error) {
 				name, err = l.form(s)
 			}
 			if err != nil {
-				return out, fmt.Errorf("%w: %.80q: %w", ErrName, s, err)
+				return out, &InvalidNameError{fmt.Sprintf("%.80q", s), err}
 			}
 			if !slices.Contains(*l.out, name) {
 				*l.out = append(*l.out, name)
@@ -79,7 +94,7 @@ func (n Names) Normalize() (out Names, err error) {
 		}
 	}
 	if spiffe > 1 {
-		return out, fmt.Errorf("%w: %d SPIFFE ids; a certificate has one at most", ErrName, spiffe)
+		return out, &InvalidNameError{fmt.Sprintf("%d SPIFFE ids", spiffe), errors.New("a certificate has one at most")}
 	}
 	return out, nil
 }
@@ -109,6 +124,12 @@ func NormalForms(name string) (forms []string) {
 	return forms
 }
 
+// SameName reports whether a and b are spellings of one name.
+func SameName(a, b string) bool {
+	spellings := append(NormalForms(a), a)
+	return slices.ContainsFunc(append(NormalForms(b), b), func(s string) bool { return slices.Contains(spellings, s) })
+}
+
 // repeats reports whether a DNS name is an IP address that is also requested as an address.
 // Old tools write both, because old browsers needed it.
 func (n *Names) repeats(dns string) bool {
@@ -124,7 +145,7 @@ func normalDNS(s string) (string, error) {
 	host, wild := strings.CutPrefix(s, "*.")
 	ascii, err := hostToASCII(host)
 	if err != nil {
-		return "", errors.New("no host name")
+		return "", invalidHostError(host)
 	}
 	ascii = strings.ToLower(ascii)
 	if len(ascii) > 253 {
@@ -133,7 +154,7 @@ func normalDNS(s string) (string, error) {
 	labels := strings.Split(ascii, ".")
 	for _, l := range labels {
 		if !isLabel(l) {
-			return "", errors.New("no host name: labels have 1 to 63 letters, digits and hyphens, and no hyphen at an end; '*' stands alone and first")
+			return "", invalidHostError(host)
 		}
 	}
 	if last := labels[len(labels)-1]; strings.Trim(last, "0123456789") == "" {
@@ -147,6 +168,45 @@ func normalDNS(s string) (string, error) {
 	}
 	return ascii, nil
 }
+
+// invalidHostError explains why host, which follows any wildcard label, is not a DNS name.
+func invalidHostError(host string) error {
+	const allowed = "only letters, digits, hyphens and dots are allowed"
+	forbidden := strings.IndexFunc(host, func(r rune) bool {
+		if r < utf8.RuneSelf {
+			return !strings.ContainsRune(alphanumeric+upperCase+"-.", r)
+		}
+		return unicode.IsSpace(r) || !unicode.IsPrint(r)
+	})
+	_, notAddress := netip.ParseAddr(host)
+	var cause string
+	switch {
+	case notAddress == nil:
+		cause = "it is an IP address: ask for it as one (--ip)"
+	case strings.Contains(host, "://"):
+		cause = "it is a URL, but " + allowed + ": give only its host"
+	case strings.ContainsAny(host, ",;"):
+		cause = "it is a list, but " + allowed + ": give each name separately"
+	case portSuffix.MatchString(host):
+		cause = "it has a port, but " + allowed + ": omit the port"
+	case strings.Contains(host, "_"):
+		cause = "it has an underscore, but " + allowed
+	case strings.Contains(host, "*"):
+		cause = "'*' stands alone and first, as in *.example.org; after it, " + allowed
+	case forbidden >= 0:
+		r, _ := utf8.DecodeRuneInString(host[forbidden:])
+		cause = fmt.Sprintf("it has the character %+q, but %s", r, allowed)
+	case !isASCII(host) || strings.Contains(strings.ToLower(host), "xn--"):
+		cause = "it is not a valid internationalized name (IDNA), or has an invalid label: " + labelRule
+	default:
+		cause = labelRule
+	}
+	return errors.New("no host name: " + cause)
+}
+
+const labelRule = "labels have 1 to 63 letters, digits and hyphens, no hyphen at an end, and not two as the third and fourth characters"
+
+var portSuffix = regexp.MustCompile(`:[0-9]+$`)
 
 // Characters of names.
 const (
@@ -219,7 +279,10 @@ func normalEmail(s string) (string, error) {
 		return "", errors.New("no plain ASCII email address")
 	}
 	host, err := normalDNS(domain)
-	if err != nil || strings.HasPrefix(host, "*") {
+	if err != nil {
+		return "", fmt.Errorf("no email address, because of its domain: %w", err)
+	}
+	if strings.HasPrefix(host, "*") {
 		return "", errors.New("no email address: its domain is no host name")
 	}
 	return local + "@" + host, nil

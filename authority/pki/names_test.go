@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"errors"
 	"reflect"
 	"strings"
 	"testing"
@@ -102,4 +103,26 @@ func slowGlob(p, s, stop string) bool {
 		return slowGlob(p[1:], s, stop) || s != "" && strings.IndexByte(stop, s[0]) < 0 && slowGlob(p, s[1:], stop)
 	}
 	return s != "" && s[0] == p[0] && slowGlob(p[1:], s[1:], stop)
+}
+
+func TestInvalidDNSNameHasItsCause(t *testing.T) {
+	for name, cause := range map[string]string{
+		"kafka_1.corp.test":          "underscore, but only letters, digits, hyphens and dots",
+		"web.corp.test:8443":         "omit the port",
+		"a.corp.test,b.corp.test":    "give each name separately",
+		"https://web.corp.test:8443": "it is a URL",
+		"2001:db8::1":                "IP address",
+		"web*.corp.test":             "'*' stands alone",
+		"web.corp.test/":             "character '/'",
+		"web.corp.test\u00a0":        `character '\u00a0'`,
+		"-web.corp.test":             "no hyphen at an end",
+		"ab--c.corp.test":            "third and fourth",
+		"a..corp.test":               "1 to 63",
+		"xn--0.corp.test":            "IDNA",
+	} {
+		_, err := Names{DNS: []string{name}}.Normalize()
+		if _, ok := errors.AsType[*InvalidNameError](err); !ok || !errors.Is(err, ErrName) || !strings.Contains(err.Error(), cause) {
+			t.Errorf("%q: got %v, want %q", name, err, cause)
+		}
+	}
 }

@@ -284,7 +284,7 @@ func checkDNSPattern(p string) error {
 			continue
 		}
 		if strings.Contains(l, "**") || !isLabel(strings.ReplaceAll(l, "*", "x")) {
-			return &patternError{"dns", p, errors.New("write labels in which '*' stands for letters, and ** in front for any number of labels, as in **.example.org")}
+			return &patternError{"dns", p, errors.New("write labels of letters, digits and hyphens, in which '*' stands for letters, and ** in front for any number of labels, as in **.example.org")}
 		}
 	}
 	return nil

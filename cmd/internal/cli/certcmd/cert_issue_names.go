@@ -1,6 +1,7 @@
 package certcmd
 
 import (
+	"errors"
 	"cmp"
 	"net/netip"
 	"os"
@@ -85,11 +86,11 @@ func parseNameArgument(arg string) (pki.Names, error) {
 		name = pki.Names{IPs: []string{arg}}
 	}
 	name, err := name.Normalize()
-	if err != nil {
-		return pki.Names{}, withHint(cmdutil.Usagef("%.80q is not a valid DNS name or IP address", arg),
+	if invalid, ok := errors.AsType[*pki.InvalidNameError](err); ok {
+		return pki.Names{}, withHint(cmdutil.Usagef("%.80q is not a valid DNS name or IP address: %s", arg, strings.TrimPrefix(invalid.Cause.Error(), "no host name: ")),
 			"write it like web.example.com, '*.example.com' or 10.0.0.1; for other names, use --uri, --email or --upn")
 	}
-	return name, nil
+	return name, err
 }
 
 func flattenNames(n pki.Names) []string { return slices.Concat(n.DNS, n.IPs, n.URIs, n.Emails, n.UPNs) }
