@@ -307,7 +307,7 @@ func (s *Service) SetProfile(ctx context.Context, req Request, name string, term
 		}
 		return c, nil, nil
 	})
-	r.Warnings = slices.Concat(r.Warnings, warnings, pki.RuleWarnings(terms.Names))
+	r.Warnings = slices.Concat(r.Warnings, warnings, pki.ProfileWarnings(&terms))
 	if text := health.DelegationWarning(name, &terms); text != "" {
 		r.Warnings = append(r.Warnings, text+`: add extended_usage = ["serverAuth", "clientAuth"], or the purposes that it needs`)
 	}

@@ -155,5 +155,5 @@ func (ca *CA) verifierWarnings(c *x509.Certificate) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("OpenSSL may reject the certificate, because CA %q allows %s only through anyExtendedKeyUsage", l.Subject, describePurposes(unlisted)))
 		}
 	}
-	return warnings
+	return append(warnings, appleWarnings(c)...)
 }

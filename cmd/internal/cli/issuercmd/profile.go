@@ -213,7 +213,7 @@ func runProfileCheck(s *cmdutil.Session) error {
 	if err := completeProfile(s, "", &terms); err != nil {
 		return err
 	}
-	for _, w := range pki.RuleWarnings(terms.Names) {
+	for _, w := range pki.ProfileWarnings(&terms) {
 		s.Notef("warning: %s", w)
 	}
 	v := output.View{Value: terms, Summary: &output.Summary{Status: output.Done, Sentence: "The profile is valid."}}
