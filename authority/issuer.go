@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"fmt"
 	"slices"
 
@@ -124,11 +122,7 @@ func (s *Service) planIssuer(v *state.View, spec IssuerSpec, existing *pki.Exist
 
 // checkRootSubject refuses a new root whose certificate Apply would reject for its subject.
 func checkRootSubject(v *state.View, c *command.CreateIssuer) error {
-	name := pkix.Name{CommonName: c.Terms.CommonName}
-	if c.Terms.Organization != "" {
-		name.Organization = []string{c.Terms.Organization}
-	}
-	subject, err := asn1.Marshal(name.ToRDNSequence())
+	subject, err := pki.MarshalCASubject(&c.Terms)
 	if err != nil {
 		return Refuse(state.Invalid, "", "encode the subject: %v", err)
 	}

@@ -136,16 +136,25 @@ func (r Request) knownFormat(signs bool) (format uint64, certain bool) {
 	return 0, false
 }
 
-// visibleBase returns the values that a command replaces, without a consumer's fields that the client
-// cannot have read.
+// visibleBase returns the values that a command replaces, without the fields of a consumer or an issuer
+// that the client cannot have read.
 func (r Request) visibleBase(v *state.View, body command.Body) []byte {
-	update, ok := body.(*command.UpdateConsumer)
-	if known, _ := r.knownFormat(false); !ok || known >= command.Format9 {
+	if known, _ := r.knownFormat(false); known >= command.Format9 {
 		return v.ReplacedBy(body)
 	}
-	stored := command.ConsumerRecordOf(v.Consumer(update.Consumer.Name))
-	stored.TestIdentity, stored.ClientsOnly, stored.NoProbe = nil, false, false
-	return command.Marshal(&stored)
+	switch c := body.(type) {
+	case *command.UpdateConsumer:
+		stored := command.ConsumerRecordOf(v.Consumer(c.Consumer.Name))
+		stored.TestIdentity, stored.ClientsOnly, stored.NoProbe = nil, false, false
+		return command.Marshal(&stored)
+	case *command.SetIssuer:
+		if is := v.Issuer(c.Issuer); is != nil {
+			stored := command.SetIssuer{Issuer: is.Name, Terms: is.IssuerTerms}
+			stored.Terms.Subject = nil
+			return command.Marshal(&stored)
+		}
+	}
+	return v.ReplacedBy(body)
 }
 
 // unknownStoredField returns a field that the client cannot have read, and that is set in the object

@@ -206,13 +206,17 @@ func (p *planner) losesPurposes(r *lifecycle.Withdrawal) bool {
 }
 
 // storable returns r without any purposes that the state's format cannot store. The rest must still
-// take effect, because it may turn off ACME. review reports the purposes.
+// take effect, because it may turn off ACME. review reports the purposes. It also omits subject
+// attributes that the format cannot store, which limit nothing.
 func (p *planner) storable(r *lifecycle.Withdrawal) *lifecycle.Withdrawal {
-	if !p.losesPurposes(r) {
+	if r.Remaining == nil || r.Remaining.Issuer == nil || p.trial.View().Cluster().Format >= command.Format9 {
 		return r
 	}
 	stored, remaining, terms := *r, *r.Remaining, *r.Remaining.Issuer
-	terms.ExtendedUsage = nil
+	terms.Subject = nil
+	if p.losesPurposes(r) {
+		terms.ExtendedUsage = nil
+	}
 	stored.Remaining, remaining.Issuer = &remaining, &terms
 	return &stored
 }

@@ -44,3 +44,23 @@ func TestRestoreOfFormat6BackupWithLostPurposes(t *testing.T) {
 		})
 	}
 }
+
+func TestIssuerSubjectDoesNotBlockReapplying(t *testing.T) {
+	p := pkitest.NewPKIWithFormat(t, command.Format8, 2)
+	support := func(format uint64) {
+		n := p.Ledger.View().Nodes()[0]
+		p.Ledger.Must(t, &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: format, Version: n.Version, Driver: n.Driver})
+	}
+	support(command.Format8)
+	backup := p.Ledger.View()
+	support(command.Format9)
+	p.Ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
+	terms := backup.Issuer(pkitest.CorpName).IssuerTerms
+	terms.Subject, terms.StrictIssuance = []string{"C=DE"}, true
+	p.Ledger.Must(t, &command.SetIssuer{Issuer: pkitest.CorpName, Terms: terms})
+
+	_, v := restoreOn(t, historyOf(t, backup, p.Ledger.View(), p.Nodes[0]), backup)
+	if got := v.Issuer(pkitest.CorpName).IssuerTerms; !got.StrictIssuance || v.Cluster().Format != command.Format8 {
+		t.Errorf("format %d with %+v, want format 8 with strict issuance", v.Cluster().Format, got)
+	}
+}

@@ -290,14 +290,6 @@ func signTrialRoot(o CAOrder, alg lifecycle.Algorithm) (*x509.Certificate, error
 	return trial, nil
 }
 
-func subjectOf(t *lifecycle.IssuerTerms, commonName string) pkix.Name {
-	n := pkix.Name{CommonName: commonName}
-	if t.Organization != "" {
-		n.Organization = []string{t.Organization}
-	}
-	return n
-}
-
 // caTemplate returns the template of a CA certificate according to the issuer's terms, and
 // its key.
 func caTemplate(o CAOrder) (*x509.Certificate, crypto.PublicKey, error) {
@@ -305,7 +297,7 @@ func caTemplate(o CAOrder) (*x509.Certificate, crypto.PublicKey, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: the instance's public key: %w", ErrOrder, err)
 	}
-	t := &x509.Certificate{SerialNumber: new(big.Int).SetBytes(o.Serial[:]), Subject: subjectOf(&o.Terms, o.Subject),
+	t := &x509.Certificate{SerialNumber: new(big.Int).SetBytes(o.Serial[:]), Subject: pkix.Name{CommonName: o.Subject},
 		NotBefore: seconds(o.Now.Add(-lifecycle.Backdate)), NotAfter: seconds(o.Now.Add(o.Terms.CAValidity)),
 		BasicConstraintsValid: true, IsCA: true, MaxPathLen: o.Terms.PathLen, MaxPathLenZero: o.Terms.PathLen == 0,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: keyID(o.SPKI)}
@@ -316,6 +308,8 @@ func caTemplate(o CAOrder) (*x509.Certificate, crypto.PublicKey, error) {
 		return nil, nil, err
 	} else if before != nil {
 		t.RawSubject, t.SubjectKeyId = before.RawSubject, before.SubjectKeyId
+	} else if t.RawSubject, err = caSubject(&o.Terms, o.Subject).marshal(); err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrOrder, err)
 	}
 	if o.external != nil {
 		external, err := ParseCA(o.external)
@@ -369,6 +363,9 @@ func CheckTerms(t *lifecycle.IssuerTerms) error {
 		return err
 	}
 	if err := checkCAPurposes(t.ExtendedUsage); err != nil {
+		return err
+	}
+	if err := checkCASubject(t); err != nil {
 		return err
 	}
 	return checkConstraints(&t.Names)

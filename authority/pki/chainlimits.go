@@ -169,8 +169,7 @@ func (chain ChainLimits) CheckCA(t *lifecycle.IssuerTerms) *Violation {
 		reason := fmt.Sprintf("CA %q has path length %d, but a CA with path length %d needs %d", chain[0].Subject, have, t.PathLen, t.PathLen+1)
 		return &Violation{Kind: LimitPathLen, Reason: reason, Limit: reason}
 	}
-	subject := subjectOf(t, t.CommonName)
-	return chain.Check(&Claims{isCA: true, purposes: purposeOIDs(t.ExtendedUsage), rdns: subject.ToRDNSequence()})
+	return chain.Check(&Claims{isCA: true, purposes: purposeOIDs(t.ExtendedUsage), rdns: caSubject(t, t.CommonName).rdnSequence()})
 }
 
 // A LimitError is the refusal of a draft that exceeds a limit of its CA's chain.

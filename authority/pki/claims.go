@@ -44,11 +44,7 @@ func ClaimsOfRecord(c *lifecycle.Certificate, profile *Profile) *Claims {
 	} else {
 		claims.purposesUnknown = !claims.isCA
 	}
-	for _, a := range claims.subject {
-		if oid, err := parseOID(a.OID); err == nil {
-			claims.rdns = append(claims.rdns, pkix.RelativeDistinguishedNameSET{{Type: oid, Value: a.Value}})
-		}
-	}
+	claims.rdns = claims.subject.rdnSequence()
 	return claims
 }
 

@@ -29,10 +29,11 @@ type Attribute struct {
 type Subject []Attribute
 
 const (
-	oidCommonName   = "2.5.4.3"
-	oidOrganization = "2.5.4.10"
-	oidCountry      = "2.5.4.6"
-	oidEmailAddress = "1.2.840.113549.1.9.1"
+	oidCommonName         = "2.5.4.3"
+	oidOrganization       = "2.5.4.10"
+	oidOrganizationalUnit = "2.5.4.11"
+	oidCountry            = "2.5.4.6"
+	oidEmailAddress       = "1.2.840.113549.1.9.1"
 )
 
 // attributeType describes the values of an attribute (RFC 5280 appendix A.1).
@@ -45,7 +46,7 @@ type attributeType struct {
 var attributeTypes = []attributeType{
 	{"CN", oidCommonName, 64, 0},
 	{"O", oidOrganization, 64, 0},
-	{"OU", "2.5.4.11", 64, 0},
+	{"OU", oidOrganizationalUnit, 64, 0},
 	{"C", oidCountry, 2, cbasn1.PrintableString},
 	{"ST", "2.5.4.8", 128, 0},
 	{"L", "2.5.4.7", 128, 0},
@@ -172,6 +173,16 @@ func (s Subject) marshal() ([]byte, error) {
 		rdns[i] = pkix.RelativeDistinguishedNameSET{{Type: oid, Value: asn1.RawValue{Tag: int(tag), Bytes: []byte(a.Value)}}}
 	}
 	return asn1.Marshal(rdns)
+}
+
+// rdnSequence returns the subject as crypto/x509 would parse it, without validating the values.
+func (s Subject) rdnSequence() (rdns pkix.RDNSequence) {
+	for _, a := range s {
+		if oid, err := parseOID(a.OID); err == nil {
+			rdns = append(rdns, pkix.RelativeDistinguishedNameSET{{Type: oid, Value: a.Value}})
+		}
+	}
+	return rdns
 }
 
 var errSubjectDER = errors.New("its subject is not valid DER")

@@ -109,7 +109,7 @@ func (c *comparison) validity() {
 
 func (c *comparison) subject() {
 	cert := c.cert
-	switch asked := subjectOf(&c.order.Terms, c.order.Subject).String(); {
+	switch asked := caSubject(&c.order.Terms, c.order.Subject).String(); {
 	case cert.Subject.CommonName == "" || len(cert.Subject.CommonName) > lifecycle.MaxSubjectBytes || !lifecycle.Printable(cert.Subject.CommonName):
 		c.fault("has no common name of 1 to %d printable bytes", lifecycle.MaxSubjectBytes)
 	case bytes.Equal(cert.RawSubject, cert.RawIssuer):
@@ -118,8 +118,8 @@ func (c *comparison) subject() {
 		c.fault("has the subject %s, and what its key has signed names %s as its issuer: another name needs another key (chancery key rotate)", cert.Subject, c.before.Subject)
 	case c.before != nil && !bytes.Equal(cert.SubjectKeyId, c.before.SubjectKeyId):
 		c.fault("has another subjectKeyIdentifier than the certificate before, which what its key has signed names")
-	case c.before == nil && cert.Subject.String() != asked:
-		c.note("its subject is %s; the request asks for %s", cert.Subject, asked)
+	case c.before == nil && FormatSubject(cert.RawSubject) != asked:
+		c.note("its subject is %s; the request asks for %s", FormatSubject(cert.RawSubject), asked)
 	}
 }
 

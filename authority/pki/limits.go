@@ -47,7 +47,7 @@ func LimitsOf(c *x509.Certificate) (Limits, error) {
 
 // LimitsOfTerms returns the limits of a CA certificate that follows an issuer's settings.
 func LimitsOfTerms(t *lifecycle.IssuerTerms) Limits {
-	return Limits{Subject: subjectOf(t, t.CommonName).String(), PathLen: t.PathLen, Names: ScopeOfTerms(t).Names, purposes: purposeOIDs(t.ExtendedUsage)}
+	return Limits{Subject: caSubject(t, t.CommonName).String(), PathLen: t.PathLen, Names: ScopeOfTerms(t).Names, purposes: purposeOIDs(t.ExtendedUsage)}
 }
 
 // WithPurposesOf returns l with the purposes of other, unless it has its own.

@@ -76,6 +76,13 @@ func termFlags(field string, t *lifecycle.IssuerTerms) (words []string) {
 		for _, purpose := range t.ExtendedUsage {
 			words = append(words, "--extended-usage", purpose)
 		}
+	case "subject":
+		if len(t.Subject) == 0 {
+			return []string{"--subject", "none"}
+		}
+		for _, attribute := range t.Subject {
+			words = append(words, "--subject", attribute)
+		}
 	case "names":
 		for _, l := range []struct {
 			flag string

@@ -26,6 +26,7 @@ func (in *intentLines) issuer(c *SetIssuer) {
 	in.text("issuer", string(c.Issuer))
 	in.text("common-name", t.CommonName)
 	in.text("organization", t.Organization)
+	in.texts("subject-attribute", t.Subject)
 	in.constraints(t.PathLen, &t.Names)
 	in.texts("extended-usage", t.ExtendedUsage)
 	in.duration("ca-validity", t.CAValidity)

@@ -58,11 +58,13 @@ func approvable() []Body {
 			c.Imported = &lifecycle.ImportedCA{Subject: "Old CA", MaxPathLen: 4, CRL: &lifecycle.ImportedCRL{SHA256: filled(3)}}
 			c.Terms.Names, c.Terms.ACME = everyName(), []string{"server", "client"}
 			c.Terms.ExtendedUsage = []string{"serverAuth", "clientAuth"}
+			c.Terms.Subject = []string{"C=DE", "OU=PKI"}
 			c.Terms.ACMETerms, c.Terms.ACMEChallenges = "https://pki.test/terms", &lifecycle.ACMEChallenges{Types: []string{"dns-01"}, Networks: []string{"10.0.0.0/8"}, Principal: "web"}
 			out = append(out, c)
 		case *SetIssuer:
 			c.Terms.Names, c.Terms.ACME = everyName(), []string{"server", "client"}
 			c.Terms.ExtendedUsage = []string{"serverAuth", "clientAuth"}
+			c.Terms.Subject = []string{"C=DE", "OU=PKI"}
 			c.Terms.ACMETerms, c.Terms.ACMEChallenges = "https://pki.test/terms", &lifecycle.ACMEChallenges{Types: []string{"dns-01"}, Networks: []string{"10.0.0.0/8"}, Principal: "web"}
 			out = append(out, c)
 		case *SetProfile:

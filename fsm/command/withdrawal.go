@@ -48,6 +48,9 @@ func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
 	if w.Kind == lifecycle.TestIdentityEnded {
 		return Format9
 	}
+	if r := w.Remaining; r != nil && r.Issuer != nil && len(r.Issuer.Subject) > 0 {
+		return Format9
+	}
 	if w.Source != nil {
 		return Format8
 	}

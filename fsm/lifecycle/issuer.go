@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // IssuerKind says who signs the CA certificates of an issuer.
@@ -67,6 +68,15 @@ type IssuerTerms struct {
 	// ExtendedUsage limits the purposes of all certificates below the CA. Empty means no limit.
 	// From Format 7 on.
 	ExtendedUsage []string `cbor:"14,keyasint,omitempty" json:"extended_usage,omitempty"`
+
+	// Subject lists the subject's attributes other than the common name, as TYPE=VALUE, in the order
+	// of the certificate. From Format 9 on.
+	Subject []string `cbor:"15,keyasint,omitempty" json:"subject,omitempty"`
+}
+
+// SubjectHasOrganization reports whether Subject has an attribute O, which takes the place of Organization.
+func (t *IssuerTerms) SubjectHasOrganization() bool {
+	return slices.ContainsFunc(t.Subject, func(a string) bool { return strings.HasPrefix(a, "O=") || strings.HasPrefix(a, "o=") })
 }
 
 // Issuer is a Key of purpose certificate with its settings as a CA. Each of its instances has
@@ -161,6 +171,9 @@ func (t *IssuerTerms) Check() error {
 	}
 	if err := checkSpans([]span{{"ca_validity", t.CAValidity, minCAValidity, maxCAValidity}, {"crl_every", t.CRLEvery, minCRLEvery, maxCRLValid},
 		{"crl_valid", t.CRLValid, minCRLEvery, maxCRLValid}, {"ocsp_valid", t.OCSPValid, minOCSPValid, maxOCSPValid}}); err != nil {
+		return err
+	}
+	if err := CheckNames("subject attribute", t.Subject); err != nil {
 		return err
 	}
 	if err := CheckNames("extended usage", t.ExtendedUsage); err != nil {

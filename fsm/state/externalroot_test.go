@@ -37,6 +37,21 @@ func TestIssuerPurposesRequireFormat7(t *testing.T) {
 	p.ok(create)
 }
 
+func TestIssuerSubjectRequiresFormat9(t *testing.T) {
+	p := newPKIWithFormat(t, command.Format8)
+	set, create := p.editIssuer(corp, ""), newIssuer("new", lifecycle.ExternalIssuer, "", p.nodes...)
+	before := set.Terms
+	set.Terms.Subject, create.Terms.Subject = []string{"C=DE"}, []string{"C=DE"}
+	p.no(state.FormatTooLow, set)
+	p.no(state.FormatTooLow, create)
+	p.ok(&command.RaiseFormat{Format: command.Format9})
+	p.ok(set)
+	p.ok(create)
+	if state.SameCertifiedTerms(before, set.Terms) {
+		t.Error("a change of the subject needs no permission on the parent")
+	}
+}
+
 func TestNarrowedPurposesAreAWithdrawal(t *testing.T) {
 	p := newPKI(t)
 	for _, step := range []struct {

@@ -223,7 +223,7 @@ var fieldTable = []struct {
 	{lifecycle.Policy{}, onlyNarrows, "MaxTTL Inputs Types Audiences Strict AllowedCallers AfterRecovery Hashes"},
 	{lifecycle.Policy{}, derivedField, "RotateEvery MaxAge Lead VerifyWindow JWKSMaxAge DestroyWait MinReady Publish Issuer VerifyOneIn Approvals ConfirmActivate ConfirmWithdraw DestroyRetired Require EraseSuperseded"},
 	{lifecycle.IssuerTerms{}, onlyNarrows, "PathLen Names ACME ACMEChallenges StrictIssuance ExtendedUsage"},
-	{lifecycle.IssuerTerms{}, derivedField, "CommonName Organization CAValidity CRLEvery CRLValid OCSPValid ShardCRL ACMETerms"},
+	{lifecycle.IssuerTerms{}, derivedField, "CommonName Organization Subject CAValidity CRLEvery CRLValid OCSPValid ShardCRL ACMETerms"},
 	{lifecycle.ACMEChallenges{}, derivedField, "Types Networks Principal"},
 
 	// Certificates. A renewal verifies the CA's signature, and takes the names from the certificate.

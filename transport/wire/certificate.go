@@ -41,6 +41,10 @@ type IssuerTerms struct {
 	StrictIssuance *bool `json:"strict_issuance,omitempty"` // the log learns of each certificate before it is signed
 
 	ExtendedUsage *[]string `json:"extended_usage,omitempty"` // purposes that the CA may certify; an empty list allows any
+
+	// Subject lists the subject's attributes other than the common name, as TYPE=VALUE, in the order of
+	// the certificate. An attribute O replaces the stored organization.
+	Subject *[]string `json:"subject,omitempty"`
 }
 
 // Over returns terms with the fields that t sets.
@@ -49,6 +53,12 @@ func (t *IssuerTerms) Over(terms lifecycle.IssuerTerms) lifecycle.IssuerTerms {
 		return terms
 	}
 	set(&terms.CommonName, t.CommonName)
+	if t.Subject != nil {
+		terms.Subject = *t.Subject
+		if terms.SubjectHasOrganization() {
+			terms.Organization = ""
+		}
+	}
 	set(&terms.Organization, t.Organization)
 	set(&terms.CAValidity, t.CAValidity)
 	set(&terms.CRLEvery, t.CRLEvery)

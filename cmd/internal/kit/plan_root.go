@@ -261,7 +261,7 @@ func (p *Plan) planCertificate(ca wire.ExternalCA) error {
 	if len(urls) > 0 {
 		t.ExtraExtensions = append(t.ExtraExtensions, pki.CRLPoint(urls))
 	}
-	p.Certificates = append(p.Certificates, PlannedCA{Issuer: ca.Issuer, Version: ca.Version, KID: kid, Subject: userinput.FormatName(asked.Subject), PathLen: t.MaxPathLen,
+	p.Certificates = append(p.Certificates, PlannedCA{Issuer: ca.Issuer, Version: ca.Version, KID: kid, Subject: pki.FormatSubject(asked.RawSubject), PathLen: t.MaxPathLen,
 		Names: compose.NameConstraints(t), NotAfter: t.NotAfter, CRLURLs: urls, ExtendedUsage: scope.ExtendedUsage, Review: p.review(ca, t, scope, urls), template: t})
 	return nil
 }

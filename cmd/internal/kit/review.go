@@ -9,7 +9,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -56,7 +55,7 @@ func (p *Plan) review(ca wire.ExternalCA, next *x509.Certificate, scope pki.CASc
 
 // subjectWithoutKID omits the part of a CA's subject that differs for every key pair.
 func subjectWithoutKID(c *x509.Certificate, kid string) string {
-	return strings.Replace(userinput.FormatName(c.Subject), " "+lifecycle.ShortKID(kid), "", 1)
+	return strings.Replace(pki.FormatSubject(c.RawSubject), " "+lifecycle.ShortKID(kid), "", 1)
 }
 
 func lifetimeDays(c *x509.Certificate) int {

@@ -8,7 +8,6 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"math/big"
@@ -19,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -39,15 +39,20 @@ type Root struct {
 	CRL         *x509.RevocationList // the last CRL of an existing root, or nil
 }
 
-// GenerateRoot creates a self-signed root with a P-384 key.
-func GenerateRoot(name string, permitDNS []string, now time.Time, validity time.Duration) (*Root, error) {
+// GenerateRoot creates a self-signed root with a P-384 key. attributes precede the common name in its
+// subject, as in lifecycle.IssuerTerms.Subject.
+func GenerateRoot(name string, permitDNS []string, now time.Time, validity time.Duration, attributes ...string) (*Root, error) {
+	subject, err := pki.MarshalCASubject(&lifecycle.IssuerTerms{CommonName: name, Subject: attributes})
+	if err != nil {
+		return nil, err
+	}
 	key, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
 	template := &x509.Certificate{
-		Subject:   pkix.Name{CommonName: name},
-		NotBefore: now.Add(-rootBackdate), NotAfter: now.Add(validity),
+		RawSubject: subject,
+		NotBefore:  now.Add(-rootBackdate), NotAfter: now.Add(validity),
 		KeyUsage: caUsage, IsCA: true, BasicConstraintsValid: true, MaxPathLen: rootPathLen,
 		PermittedDNSDomains: permitDNS, PermittedDNSDomainsCritical: true,
 	}

@@ -115,12 +115,16 @@ func (p *planner) updateTerms(name string, have issuerState, want Terms) {
 	if len(want.ACMEChallenges) == 0 {
 		want.ACMENetworks, want.ACMEAs = nil, ""
 	}
+	replacesOrganization := new(want.stored()).SubjectHasOrganization()
+	if replacesOrganization && want.Organization == have.Organization {
+		want.Organization = ""
+	}
 	fields := diff(have.Terms, &want)
 	if len(fields) == 0 {
 		return
 	}
 	c := p.add(Update, Issuers, name, fields)
-	if have.Organization != "" && want.Organization == "" {
+	if have.Organization != "" && want.Organization == "" && !replacesOrganization {
 		p.addf(c.path().with("organization"), "cannot be removed once it is set")
 	}
 	p.checkTerms(c, have.Hierarchy, have.Terms, want)
@@ -151,13 +155,18 @@ func (p *planner) checkTerms(c *Change, h Hierarchy, have, want Terms) {
 		return
 	}
 	p.check(at, pki.CheckTerms(new(want.stored())))
+	if want.CN != have.CN {
+		for _, warning := range pki.CACommonNameWarnings(want.CN, "subject") {
+			p.plan.Warnf("%s: %s", c.Object(), warning)
+		}
+	}
 	for _, network := range want.ACMENetworks {
 		p.check(at.with("acme_networks"), checkNetwork(network))
 	}
 	p.require(c, permission.IssuerEdit, c.Name)
 	var certified, challenges bool
 	for _, f := range diff(have, &want) {
-		certified = certified || slices.Contains([]string{"cn", "organization", "path_len", "validity", "extended_usage"}, f.Field) ||
+		certified = certified || slices.Contains([]string{"cn", "organization", "subject", "path_len", "validity", "extended_usage"}, f.Field) ||
 			strings.HasPrefix(f.Field, "permit_") || strings.HasPrefix(f.Field, "exclude_")
 		challenges = challenges || slices.Contains([]string{"acme_challenges", "acme_networks", "acme_as"}, f.Field)
 	}
@@ -176,11 +185,15 @@ func (t Terms) request(have Terms) *wire.IssuerTerms {
 	if len(t.ExtendedUsage)+len(have.ExtendedUsage) > 0 {
 		purposes = new(append([]string{}, t.ExtendedUsage...))
 	}
+	var subject *[]string // likewise
+	if len(t.Subject)+len(have.Subject) > 0 {
+		subject = new(append([]string{}, t.Subject...))
+	}
 	if s.ACMEChallenges == nil {
 		s.ACMEChallenges = &lifecycle.ACMEChallenges{}
 	}
 	return &wire.IssuerTerms{
-		CommonName: s.CommonName, Organization: s.Organization, PathLen: &s.PathLen, Names: &s.Names, CAValidity: s.CAValidity,
+		CommonName: s.CommonName, Organization: s.Organization, Subject: subject, PathLen: &s.PathLen, Names: &s.Names, CAValidity: s.CAValidity,
 		CRLEvery: s.CRLEvery, CRLValid: s.CRLValid, OCSPValid: s.OCSPValid, ShardCRL: &s.ShardCRL, StrictIssuance: &s.StrictIssuance,
 		ACME: new(append([]string{}, s.ACME...)), ACMETerms: &s.ACMETerms, ACMEChallenges: s.ACMEChallenges, ExtendedUsage: purposes,
 	}

@@ -125,6 +125,7 @@ type Hierarchy struct {
 type Terms struct {
 	CN             string                 `json:"cn"`
 	Organization   string                 `json:"organization"`
+	Subject        []string               `json:"subject,omitempty"`
 	PathLen        int                    `json:"path_len"`
 	Validity       lifecycle.Milliseconds `json:"validity"`
 	PermitDNS      []string               `json:"permit_dns"`
@@ -169,7 +170,7 @@ func (h Hierarchy) kind() lifecycle.IssuerKind {
 func termsOf(t lifecycle.IssuerTerms) Terms {
 	n := t.Names
 	out := Terms{
-		CN: t.CommonName, Organization: t.Organization, PathLen: t.PathLen, Validity: t.CAValidity,
+		CN: t.CommonName, Organization: t.Organization, Subject: t.Subject, PathLen: t.PathLen, Validity: t.CAValidity,
 		PermitDNS: n.PermittedDNS, PermitIPs: n.PermittedIPs, PermitEmails: n.PermittedEmails, PermitURIs: n.PermittedURIs,
 		ExcludeDNS: n.ExcludedDNS, ExcludeIPs: n.ExcludedIPs, ExcludeEmails: n.ExcludedEmails, ExcludeURIs: n.ExcludedURIs,
 		CRLEvery: t.CRLEvery, CRLValid: t.CRLValid, ShardCRL: t.ShardCRL, OCSPValid: t.OCSPValid,
@@ -184,7 +185,7 @@ func termsOf(t lifecycle.IssuerTerms) Terms {
 // stored is the inverse of termsOf.
 func (t Terms) stored() lifecycle.IssuerTerms {
 	out := lifecycle.IssuerTerms{
-		CommonName: t.CN, Organization: t.Organization, PathLen: t.PathLen, CAValidity: t.Validity,
+		CommonName: t.CN, Organization: t.Organization, Subject: t.Subject, PathLen: t.PathLen, CAValidity: t.Validity,
 		Names: lifecycle.NameConstraints{
 			PermittedDNS: t.PermitDNS, PermittedIPs: t.PermitIPs, PermittedEmails: t.PermitEmails, PermittedURIs: t.PermitURIs,
 			ExcludedDNS: t.ExcludeDNS, ExcludedIPs: t.ExcludeIPs, ExcludedEmails: t.ExcludeEmails, ExcludedURIs: t.ExcludeURIs,

@@ -45,6 +45,7 @@ func newCmdInit() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("name", "create a root CA with the common name `TEXT`"),
+			cmdutil.StringSlice("subject", "put the attribute `TYPE=VALUE`, such as C=DE, in the new root's subject, in this order and before the common name"),
 			cmdutil.StringSlice("permit-dns", "limit the root's CAs to `DOMAIN` and its subdomains, or \"none\" for no limit").List(),
 			cmdutil.Duration("validity", "make the new root valid for `DURATION`", defaultRootValidity),
 			cmdutil.InputFile("root-cert", "use the existing root certificate in `FILE`"),
@@ -105,7 +106,7 @@ func runInit(s *cmdutil.Session) error {
 	if o.Root != nil {
 		root := o.Root.Certificate
 		result.RootSHA256 = fmt.Sprintf("%x", sha256.Sum256(root.Raw))
-		v.AddField("root", fmt.Sprintf("%s, until %s", root.Subject, root.NotAfter.Format(time.DateOnly)))
+		v.AddField("root", fmt.Sprintf("%s, until %s", pki.FormatSubject(root.RawSubject), root.NotAfter.Format(time.DateOnly)))
 		v.AddField("root sha256", result.RootSHA256)
 		v.AddField("permitted DNS", cmp.Or(strings.Join(k.PermitDNS, ", "), "any"))
 	}
@@ -128,6 +129,8 @@ func checkInitFlags(s *cmdutil.Session) error {
 		return cmdutil.Usagef("--root-cert and --root-key must be used together")
 	case !existing && s.IsSet("crl"):
 		return cmdutil.Usagef("--crl requires --root-cert")
+	case !generate && s.IsSet("subject"):
+		return cmdutil.Usagef("--subject requires --name")
 	case !generate && s.IsSet("validity"):
 		return cmdutil.Usagef("--validity requires --name")
 	case none && s.IsSet("permit-dns"):
@@ -140,6 +143,12 @@ func readInitOptions(s *cmdutil.Session) (o kit.Options, err error) {
 	// An offline root follows the same rules as the cluster's own.
 	terms := lifecycle.DefaultIssuerTerms(lifecycle.RootIssuer, cmp.Or(s.String("name"), "existing"))
 	terms.CAValidity = lifecycle.Milliseconds(s.Duration("validity").Milliseconds())
+	if terms.Subject, _, err = pki.SplitCASubject(s.StringSlice("subject"), s.String("name")); err != nil {
+		return o, cmdutil.Usagef("--subject: %v", err)
+	}
+	for _, warning := range pki.CACommonNameWarnings(s.String("name"), "--subject") {
+		s.Notef("warning: %s", warning)
+	}
 	domains := config.Split(s.StringSlice("permit-dns")...)
 	if slices.ContainsFunc(domains, cmdutil.IsNone) {
 		if len(domains) > 1 {
@@ -165,7 +174,7 @@ func readInitOptions(s *cmdutil.Session) (o kit.Options, err error) {
 	}
 	switch {
 	case s.IsSet("name"):
-		o.Root, err = kit.GenerateRoot(s.String("name"), o.PermitDNS, time.Now(), s.Duration("validity"))
+		o.Root, err = kit.GenerateRoot(s.String("name"), o.PermitDNS, time.Now(), s.Duration("validity"), terms.Subject...)
 	case s.IsSet("root-cert"):
 		o.Root, err = readRoot(s)
 	}

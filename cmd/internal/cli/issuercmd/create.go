@@ -34,7 +34,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			prints a warning if a node is not ready.`,
 		Examples: []string{
 			"chancery issuer create corp --owner pki@example.com --reason 'internal TLS' --permit-dns corp.test",
-			"chancery issuer create acme --root --cn 'Acme Root' --owner pki --reason TLS",
+			"chancery issuer create acme --root --cn 'Acme Root' --subject C=DE --subject O=Acme --owner pki --reason TLS",
 			"chancery issuer create web --parent acme --owner pki --reason TLS",
 			"chancery issuer create corp --custody shared --escrow escrow.pub --owner pki --reason TLS",
 			"chancery issuer create old --file ca.p12 --password-file pw --crl old.crl --owner pki --reason TLS",
@@ -100,6 +100,7 @@ func createIssuer(s *cmdutil.Session) (err error) {
 		return err
 	}
 	in := cr.request
+	cr.warn(pki.CACommonNameWarnings(in.Terms.CommonName, "--subject"))
 	if cr.awaitsCRL() {
 		return finishImport(s, in.Name, cr.crl)
 	}
@@ -278,7 +279,7 @@ func (cr *creation) createRoot() (proceed bool, err error) {
 		return true, nil
 	}
 	root, where := below, "with shared custody"
-	root.Name, root.Kind, root.Parent, root.Terms = below.Parent, lifecycle.RootIssuer, "", &wire.IssuerTerms{Organization: below.Terms.Organization}
+	root.Name, root.Kind, root.Parent, root.Terms = below.Parent, lifecycle.RootIssuer, "", &wire.IssuerTerms{Organization: below.Terms.Organization, Subject: below.Terms.Subject}
 	if below.Terms.CommonName != "" {
 		root.Terms.CommonName = below.Terms.CommonName + " root"
 	}

@@ -186,6 +186,9 @@ func showIssuer(s *cmdutil.Session) error {
 		}
 	}
 	addOrigin(&v, is)
+	if len(is.Terms.Subject) > 0 {
+		v.AddField("subject attributes", strings.Trim(fmt.Sprintf("%q", is.Terms.Subject), "[]"))
+	}
 	addConstraints(&v, is)
 	if len(is.Terms.ExtendedUsage) > 0 {
 		v.AddField("extended usage", strings.Join(is.Terms.ExtendedUsage, ", "))

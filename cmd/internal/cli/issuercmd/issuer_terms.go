@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
@@ -16,6 +17,19 @@ import (
 // one, and "none" removes the constraint.
 func terms(s *cmdutil.Session, now lifecycle.IssuerTerms) (t *wire.IssuerTerms, err error) {
 	t = &wire.IssuerTerms{CommonName: s.String("cn"), Organization: s.String("organization")}
+	if s.IsSet("subject") {
+		attributes, err := listOrNone(s, "subject")
+		if err != nil {
+			return nil, err
+		}
+		var others []string
+		if others, t.CommonName, err = pki.SplitCASubject(attributes, t.CommonName); err != nil {
+			return nil, cmdutil.Usagef("--subject: %v", err)
+		}
+		if len(others) > 0 || len(attributes) == 0 { // a common name alone is like --cn
+			t.Subject = new(append([]string{}, others...))
+		}
+	}
 	for _, d := range []struct {
 		flag string
 		to   *lifecycle.Milliseconds
@@ -164,9 +178,9 @@ func setIssuer(s *cmdutil.Session) error {
 		opts = append(opts, client.BasedOn(is))
 	}
 	op, err := cmdutil.Call(s, set, opts...)
-	var warnings []string
+	warnings := pki.CACommonNameWarnings(terms.CommonName, "--subject")
 	if op == nil || !slices.ContainsFunc(op.Warnings, describesWidening) {
-		warnings = removedConstraints(is, terms.Names)
+		warnings = append(warnings, removedConstraints(is, terms.Names)...)
 	}
 	return operation.FinishWithWarnings(s, op, err, warnings)
 }
@@ -205,6 +219,8 @@ func caCertificateFlags() []cmdutil.Flag {
 		cmdutil.String("cn",
 			"set the CA's common name to `NAME`; if each node has its own key pair, Chancery appends the pair's key ID").AllowEmpty(),
 		cmdutil.String("organization", "set the organization in the CA's subject to `NAME`").AllowEmpty(),
+		cmdutil.StringSlice("subject",
+			"put the attribute `TYPE=VALUE`, such as C=DE, in the CA's subject, in this order and before the common name; 'none' removes them"),
 		cmdutil.Int("path-len",
 			"allow at most `N` levels of CAs below this one; a new root defaults to 1, other CAs to 0", 0),
 		cmdutil.StringSlice("permit-dns", "restrict certificates to `DOMAIN` and its subdomains; 'none' removes the restriction"),
