@@ -82,6 +82,7 @@ func TestRequestsAsToolsMakeThem(t *testing.T) {
 		"Microsoft's attribute":     {windowsRequest(t, "iis.corp.test", sanOf(t, general{asDNS, "iis.corp.test"}, general{asDNS, "www.corp.test"})), "[iis.corp.test www.corp.test] [] [] []"},
 		"a common name alone":       {csr(t, key, "web.corp.test", Names{}), "[web.corp.test] [] [] []"},
 		"an address alone":          {csr(t, key, "10.0.0.5", Names{}), "[] [10.0.0.5] [] []"},
+		"an underscore":             {csr(t, key, "kafka_1.corp.test", Names{}), "nor an IP address: it has an underscore"},
 		"a common name of a person": {csr(t, key, "Jane Doe", Names{}), `"Jane Doe" is neither a host name nor an IP address: give --dns`},
 		"an address named twice":    {csr(t, key, "web.corp.test", Names{DNS: []string{"web.corp.test", "10.0.0.5"}, IPs: []string{"10.0.0.5"}}), "[web.corp.test] [10.0.0.5] [] []"},
 		"an address as DNS name":    {csr(t, key, "web.corp.test", Names{DNS: []string{"10.0.0.5"}}), "ask for it as an IP address (--ip)"},

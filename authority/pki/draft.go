@@ -135,7 +135,8 @@ func (ca *CA) identity(o Order) (Subject, Names, error) {
 		return nil, names, err
 	}
 	if names.Empty() && needsNames {
-		return nil, names, fmt.Errorf("%w: profile %s needs at least one name, and the common name %.80q is neither a host name nor an IP address: give --dns, --ip, --uri or --email", ErrOrder, o.Profile.Name, o.Request.CommonName)
+		return nil, names, fmt.Errorf("%w: profile %s needs at least one name, and the common name %.80q is neither a host name nor an IP address%s: give --dns, --ip, --uri or --email",
+			ErrOrder, o.Profile.Name, o.Request.CommonName, whyNoHost(o.Request.CommonName))
 	}
 	if err := o.Profile.allowBeyond(fixedNames, o.Requester, names); err != nil {
 		return nil, names, err

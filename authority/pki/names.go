@@ -204,6 +204,15 @@ func invalidHostError(host string) error {
 	return errors.New("no host name: " + cause)
 }
 
+// whyNoHost returns a clause with the cause if commonName was probably meant as a DNS name, or "".
+func whyNoHost(commonName string) string {
+	_, err := normalDNS(strings.TrimSuffix(commonName, "."))
+	if err == nil || !strings.Contains(commonName, ".") || strings.ContainsAny(commonName, " @") {
+		return ""
+	}
+	return ": " + strings.TrimPrefix(err.Error(), "no host name: ")
+}
+
 const labelRule = "labels have 1 to 63 letters, digits and hyphens, no hyphen at an end, and not two as the third and fourth characters"
 
 var portSuffix = regexp.MustCompile(`:[0-9]+$`)
