@@ -166,3 +166,17 @@ func TestOlderClientRewritesPolicy(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderClientKeepsIssuerSubject(t *testing.T) {
+	n, path := start(t), wire.Path(wire.PathIssuerTerms, "partner")
+	get[wire.Operation](t, n.ask("admin", "POST", wire.PathIssuers, wire.CreateIssuer{Name: "partner", Kind: lifecycle.ExternalIssuer, Owner: "pki", Reason: "test",
+		Terms: &wire.IssuerTerms{Subject: &[]string{"C=DE"}}}))
+	visible := n.ledger.View().Issuer("partner").IssuerTerms
+	visible.Subject = nil
+	read, change := compose.ReadDigest(&command.SetIssuer{Issuer: "partner", Terms: visible}), wire.IssuerTerms{ShardCRL: new(true)}
+	_ = refused(t, n.ask("admin", "POST", path, change, wire.HeaderFormat, "9", wire.HeaderRead, read), wire.PreconditionFailed)
+	get[wire.Operation](t, n.ask("admin", "POST", path, change, wire.HeaderFormat, "8", wire.HeaderRead, read))
+	if got := n.ledger.View().Issuer("partner"); !got.ShardCRL || !slices.Equal(got.Subject, []string{"C=DE"}) {
+		t.Errorf("got %+v", got.IssuerTerms)
+	}
+}

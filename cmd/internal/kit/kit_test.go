@@ -17,6 +17,7 @@ import (
 	"filippo.io/age/armor"
 
 	"github.com/chancery-project/chancery/authority/backup"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 )
 
@@ -213,4 +214,14 @@ func FuzzUnmarshalAndPlan(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestRootHasFullSubject(t *testing.T) {
+	root := must(GenerateRoot("Test Root", nil, start, year, "DC=com", "DC=example"))
+	resigned := must(resignRoot(root.Certificate, root.Key, start.Add(2*year)))
+	for _, name := range [][]byte{root.Certificate.RawSubject, root.Certificate.RawIssuer, resigned.RawSubject} {
+		if got, want := pki.FormatSubject(name), "CN=Test Root,DC=example,DC=com"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
 }
