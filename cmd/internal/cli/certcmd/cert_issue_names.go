@@ -1,8 +1,8 @@
 package certcmd
 
 import (
-	"errors"
 	"cmp"
+	"errors"
 	"net/netip"
 	"os"
 	"path/filepath"
