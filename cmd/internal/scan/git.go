@@ -16,6 +16,8 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zlib"
+
+	"github.com/chancery-project/chancery/cmd/internal/scan/gitrepo"
 )
 
 // This file reads git's objects (see gitformat-pack(5)) without git, which would obey the
@@ -70,18 +72,29 @@ func (w *walk) readLooseObject(in *bufio.Reader, l layer) error {
 	if err != nil {
 		return err
 	}
-	content := bufio.NewReaderSize(expansion{w, z}, maxLooseHeader)
-	if _, err := content.ReadSlice(0); err != nil {
+	content := bufio.NewReader(expansion{w, z})
+	header, err := content.ReadSlice(0)
+	if err != nil {
 		return err
 	}
 	l.History = true
+	if hasPrefix(header, "tree ") {
+		head, _ := content.Peek(content.Size()) // entries are sorted by name, and the next read fails again
+		w.reportSubmodule(head, l)
+	}
 	return w.decode(content, l.member(""))
+}
+
+func (w *walk) reportSubmodule(tree []byte, l layer) {
+	if bytes.Contains(tree, []byte(" .gitmodules\x00")) {
+		w.report(l, Find{Kind: Submodule})
+	}
 }
 
 // Reasons for which a repository lacks a part of its history.
 const (
-	ShallowClone     = "a shallow clone lacks older commits; fetch the full history, and scan again"
-	PartialClone     = "a partial clone lacks some files of its history; scan a full clone"
+	ShallowClone     = "a shallow clone lacks older commits; fetch the full history with git fetch --unshallow --tags, and scan again"
+	PartialClone     = "a partial clone lacks some files of its history; scan a full clone, from git clone without --filter"
 	HistoryElsewhere = "git history is stored elsewhere, and links are not followed; scan the repository that this refers to"
 )
 
@@ -95,6 +108,11 @@ func (w *walk) reportHistoryGap(in *bufio.Reader, l layer) {
 	switch {
 	case name == "shallow" && shallowCommit.Match(head):
 		w.report(l, Find{Kind: Unopened, Problem: ShallowClone})
+	case name == "config" && bytes.Contains(head, []byte("[core]")):
+		text, _ := in.Peek(in.Size()) // the next read fails again
+		for _, reason := range gitrepo.ConfigGaps(string(text)) {
+			w.report(l, Find{Kind: Unopened, Problem: reason})
+		}
 	case path.Ext(name) == ".promisor" && strings.HasSuffix(dir, "objects/pack/"):
 		w.report(l, Find{Kind: Unopened, Problem: PartialClone})
 	case name == "alternates" && strings.HasSuffix(dir, "objects/info/"):
@@ -267,6 +285,7 @@ func (p *pack) scan(offset int64, l layer) (next int64, err error) {
 		p.offsets[[8]byte(id)] = offset
 	}
 	if o.kind == gitTree {
+		p.w.reportSubmodule(o.data, l)
 		return next, nil
 	}
 	return next, p.w.decode(bytes.NewReader(o.data), l.member(fmt.Sprintf("%s %x", objectTypeNames[o.kind], id)))

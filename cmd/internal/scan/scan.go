@@ -32,6 +32,7 @@ const (
 	Unreadable  Kind = "unreadable"  // a private key or keystore that is locked or damaged, or a file that a diff omits
 	Unopened    Kind = "unopened"    // a container or an encoding that was not read completely
 	Unsupported Kind = "unsupported" // a private key for a protocol that the cluster does not implement
+	Submodule   Kind = "submodule"   // a git tree with a .gitmodules file; the caller decides whether that history is missing
 )
 
 // Secret reports whether an object of this kind grants access.

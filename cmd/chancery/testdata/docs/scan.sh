@@ -6,6 +6,28 @@ echo "CHANCERY_TOKEN=$(cat site.token)" >deploy.env
 git add deploy.env
 commit 'add a token'
 
+# The token is only on a branch that a shallow clone omits.
+check_recipe() {
+	local recipe=$PWD/scan-repository token=$PWD/deploy.env work
+	work=$(mktemp -d)
+	git init -q -b main "$work/origin"
+	pushd "$work/origin"
+	echo text >readme
+	git add readme
+	commit 'add a readme'
+	git checkout -qb feature
+	cp "$token" .
+	git add deploy.env
+	commit 'add a token'
+	git checkout -q main
+	git clone -q --depth 1 "file://$PWD" ../clone
+	cd ../clone
+	refused 'incomplete' chancery scan --leaked --strict .
+	refused 'leaked and still valid' sh -e "$recipe"
+	popd
+	rm -rf "$work"
+}
+
 check_hook() {
 	install pre-commit .git/hooks/pre-commit
 	git rm -q deploy.env

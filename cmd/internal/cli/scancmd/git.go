@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/scan"
+	"github.com/chancery-project/chancery/cmd/internal/scan/gitrepo"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 func isGitDirectory(dir string) bool {
@@ -34,7 +36,7 @@ func historyGap(root string, src source, entry fs.DirEntry, leaked bool) string 
 		return scan.HistoryElsewhere
 	case !entry.Type().IsRegular():
 		return ""
-	case src.gitObjects && name == "alternates", name == ".git" && !refersWithin(root, src.path, entry):
+	case src.gitObjects && name == "alternates", name == ".git" && !refersWithin(root, src.path):
 		return scan.HistoryElsewhere
 	case src.gitObjects && strings.HasSuffix(name, ".promisor"):
 		return scan.PartialClone
@@ -44,19 +46,53 @@ func historyGap(root string, src source, entry fs.DirEntry, leaked bool) string 
 	return ""
 }
 
-// refersWithin reports whether the .git file of a submodule or worktree refers to a directory below root.
-func refersWithin(root, path string, entry fs.DirEntry) bool {
-	const maxGitFile = 4096
-	if info, err := entry.Info(); err != nil || info.Size() > maxGitFile {
-		return false
+// A repository is the git directory whose objects the scan is in.
+type repository struct {
+	dir string
+	// hasIndex means that listSubmodules covers its submodules. Otherwise, only its trees show them.
+	hasIndex bool
+}
+
+// enterRepository lists what the repository in a git directory has not fetched from its remotes.
+func (r *reader) enterRepository(dir string) *repository {
+	for _, reason := range gitrepo.RemoteGaps(dir) {
+		r.skipHistory(dir, reason)
 	}
-	content, _ := os.ReadFile(path) // an unreadable file refers to nothing
-	target, ok := strings.CutPrefix(strings.TrimSpace(string(content)), "gitdir: ")
+	_, hasIndex := gitrepo.Submodules(dir)
+	return &repository{dir: dir, hasIndex: hasIndex}
+}
+
+const (
+	submoduleNotCheckedOut = "the submodule is not checked out; run git submodule update --init --recursive --checkout, and scan again"
+	submodulesUnknown      = "the repository refers to submodules, but has no full checkout; scan a clone from git clone --recurse-submodules"
+)
+
+// listSubmodules lists the missing submodules of the checkout that has this .git entry.
+func (r *reader) listSubmodules(dotGit string) {
+	dotGit = filepath.Clean(dotGit)
+	dir, ok := gitrepo.Directory(dotGit)
+	if !ok {
+		return
+	}
+	paths, _ := gitrepo.Submodules(dir) // see repository.hasIndex
+	for _, path := range paths {
+		path = filepath.Join(filepath.Dir(dotGit), path)
+		if _, err := os.Lstat(filepath.Join(path, ".git")); err != nil {
+			r.skipHistory(path, submoduleNotCheckedOut)
+		}
+	}
+}
+
+// skipHistory lists a part of git's history that the scan misses.
+func (r *reader) skipHistory(path, reason string) {
+	r.matcher.addSkipped(skipped{place: place{Path: userinput.Redact(path)}, Reason: userinput.Redact(reason), StrictOnly: true})
+}
+
+// refersWithin reports whether the .git file of a submodule or worktree refers to a directory below root.
+func refersWithin(root, path string) bool {
+	target, ok := gitrepo.Directory(path)
 	if !ok {
 		return false
-	}
-	if !filepath.IsAbs(target) {
-		target = filepath.Join(filepath.Dir(path), target)
 	}
 	root, errRoot := realPath(root)
 	target, errTarget := realPath(target)

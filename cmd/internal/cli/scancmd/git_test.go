@@ -5,6 +5,7 @@ package scancmd_test
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -89,6 +90,137 @@ func TestRepositoriesAndArchives(t *testing.T) {
 				if got.Code != want || !strings.Contains(got.Stdout+got.Stderr, c.output) {
 					t.Errorf("%s: got %+v, want exit code %d and %q", command+c.args, got, want, c.output)
 				}
+			}
+		})
+	}
+}
+
+// clonePrelude follows prelude. It leaves a tagged origin, in which hide puts the key on another branch.
+const clonePrelude = `
+export GIT_ALLOW_PROTOCOL=file
+commit; git tag -a v1 -m v1; url=file://$PWD; head=$(git rev-parse HEAD); cd ..
+hide() { (cd repo; git checkout -qb other; leak; git checkout -q main); }
+hide_in_tag() { hide; git -C repo tag old other; git -C repo branch -qD other; }
+clone() { git clone -q "$@" "$url" clone; cd clone; }
+ci() { git init -q clone; cd clone; git remote add origin "$url"; git fetch -q "$@"; git checkout -q $head; }
+add() { git init -q -b main "$1"; (cd "$1"; mkdir libs; touch libs/a; git submodule -q add "$url" "libs/$2"; commit); url=file://$PWD/$1; }
+`
+
+func shell(t *testing.T, dir, script string) {
+	t.Helper()
+	cmd := exec.Command("sh", "-ec", script)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "GIT_CONFIG_GLOBAL=/dev/null", "GIT_CONFIG_SYSTEM=/dev/null", "GIT_ALLOW_PROTOCOL=file")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", script, err, out)
+	}
+}
+
+func scanClone(t *testing.T, script string) func(args string) clitest.Result {
+	testenv.Tool(t, "git")
+	t.Chdir(t.TempDir())
+	check(t, os.WriteFile("key", keyPEM, 0o600))
+	shell(t, ".", prelude+clonePrelude+script)
+	return func(args string) clitest.Result {
+		return clitest.Run(t, node(t, new([]string), ourKey), "scan --leaked "+args)
+	}
+}
+
+// Each clone lacks the key. The printed commands must fetch it, and leave nothing to skip.
+func TestIncompleteClones(t *testing.T) {
+	const single, narrow, submodule = "has only some branches of origin", "only some branches of origin have been fetched", "is not checked out"
+	remedy := regexp.MustCompile(`(?:run|with) (git .*), and scan again`)
+	for name, c := range map[string]struct{ script, reason string }{
+		"shallow":               {"hide; clone --depth 1", single},
+		"unshallowed":           {"hide; clone --depth 1; git fetch -q --unshallow", single},
+		"single branch":         {"hide; clone --single-branch -o up", "only some branches of up"},
+		"tag":                   {"hide; clone --single-branch --branch v1", single},
+		"no tags":               {"hide_in_tag; clone --no-tags", "omits the tags"},
+		"bare and shallow":      {"hide; clone --bare --depth 1", "may have only one branch"},
+		"second remote":         {`git clone -q repo fork; hide; git clone -q fork clone; git -C clone remote add -f -t main up "$url"`, "some branches of up"},
+		"unfetched remote":      {`git clone -q repo fork; hide; git clone -q fork clone; git -C clone remote add up "$url"`, "up have not been fetched"},
+		"included refspec":      {`hide; clone --single-branch; mv .git/config .git/more; git config include.path more`, single},
+		"conditional wildcard":  {`hide; clone --single-branch; git config -f .git/more remote.origin.fetch '+refs/heads/*:refs/remotes/origin/*'; git config includeIf.onbranch:x.path more`, single},
+		"wildcard after a tag":  {`hide; clone --single-branch --branch v1; git remote set-branches origin '*'`, "have not been fetched"},
+		"fetched by name":       {"hide; ci origin main", narrow},
+		"GitHub's push":         {"hide; ci --no-tags --depth=1 origin +$head:refs/remotes/origin/main", narrow},
+		"GitHub's pull request": {"hide; ci --no-tags origin +$head:refs/remotes/pull/1/merge", "have not been fetched"},
+		"GitLab's default":      {"hide; ci origin +$head:refs/pipelines/1 +refs/heads/main:refs/remotes/origin/main --depth 20 --prune", narrow},
+		"submodule":             {"hide; add app lib; clone", submodule},
+		"nested submodule":      {"hide; add middle lib; add app lib; clone; git submodule -q update --init", "clone/libs/lib/libs/lib: the submodule"},
+		"quoted path and CRLF":  {`hide; add app 'a "b"; #c'; clone; printf '\r\n' >>.gitmodules`, submodule},
+		"update = none":         {"hide; add app lib; clone; git config submodule.libs/lib.update none", submodule},
+		"index version 4":       {"hide; add app lib; clone; git update-index --index-version 4", "libs/lib: the submodule"},
+		"index version 3":       {"hide; add app lib; clone; git update-index --skip-worktree libs/a", "libs/lib: the submodule"},
+		"split index":           {"hide; add app lib; clone; git update-index --split-index", "libs/lib: the submodule"},
+		"SHA-256":               {"rm -rf repo/.git; export GIT_DEFAULT_HASH=sha256; (cd repo; git init -q -b main; commit); hide; add app lib; clone", "libs/lib: the submodule"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scan := scanClone(t, c.script)
+			if got := scan("clone"); got.Code != 0 {
+				t.Errorf("without --strict: got %+v, want exit code 0", got)
+			}
+			got := scan("--strict clone")
+			if got.Code != 1 || !strings.Contains(got.Stderr, c.reason) {
+				t.Fatalf("got %+v, want exit code 1 and %q", got, c.reason)
+			}
+			for _, command := range remedy.FindAllStringSubmatch(got.Stderr, -1) {
+				shell(t, "clone", command[1])
+			}
+			if got := scan("--strict clone"); got.Code != 5 || !strings.Contains(got.Stderr, "skipped: 0") {
+				t.Errorf("after the remedy: got %+v, want the key and nothing skipped", got)
+			}
+		})
+	}
+}
+
+func TestGapsWithoutCommandForTheClone(t *testing.T) {
+	for name, c := range map[string]struct{ script, source, reason string }{
+		"negative refspec":    {"clone; git config --add remote.origin.fetch ^refs/heads/other", "clone", "negative refspec"},
+		"bare, loose":         {"add app lib; git clone -q --bare app clone", "clone", "--recurse-submodules"},
+		"mirror, packed":      {"add app lib; clone --mirror; git gc -q", "clone", "--recurse-submodules"},
+		"no checkout":         {"add app lib; clone --no-checkout", "clone", "--recurse-submodules"},
+		"sparse index":        {"add app lib; clone; git sparse-checkout set --cone --sparse-index other", "clone", "submodule"},
+		"only .git":           {"add app lib; clone", "clone/.git", "is not checked out"},
+		"deinitialized":       {"add app lib; clone --recurse-submodules; git submodule -q deinit --all", "clone", "is not checked out"},
+		"submodule's history": {"add app lib; clone; git submodule -q update --init --single-branch", "clone", "modules/libs/lib: the clone has only some branches"},
+		"archived clone":      {"clone --single-branch; tar cf ../c.tar .", "c.tar", "only some branches"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scan := scanClone(t, c.script)
+			if got := scan("--strict " + c.source); got.Code != 1 || !strings.Contains(got.Stderr, c.reason) {
+				t.Errorf("got %+v, want exit code 1 and %q", got, c.reason)
+			}
+			if got := scan(c.source); got.Code != 0 {
+				t.Errorf("without --strict: got %+v, want exit code 0", got)
+			}
+		})
+	}
+}
+
+func TestCompleteClones(t *testing.T) {
+	const everything = `'+refs/heads/*:refs/remotes/origin/*' '+refs/tags/*:refs/tags/*'`
+	for name, script := range map[string]string{
+		"ordinary":              "clone; git pull -q origin main; git gc -q",
+		"of a tag":              "clone --branch v1",
+		"bare":                  "clone --bare",
+		"mirror":                "clone --mirror",
+		"of an empty origin":    "git init -q empty; git clone -q empty clone",
+		"before the first push": "git init -q empty; mv repo clone; cd clone; git remote add origin ../empty; git fetch -q",
+		"pushed":                "git init -q --bare empty; mv repo clone; cd clone; git remote add origin ../empty; git push -q origin main",
+		"two remotes":           `clone; git remote add -f up "$url"; git pack-refs --all`,
+		"included wildcard":     `clone --single-branch; git config -f .git/more remote.origin.fetch '+refs/heads/*:refs/remotes/origin/*'; git config include.path more`,
+		"GitHub's depth 0":      "ci --no-tags --prune origin " + everything,
+		"GitLab's depth 0":      "ci origin +$head:refs/pipelines/1 " + everything + " --prune",
+		"GitHub, unshallowed":   "ci --no-tags --depth=1 origin +$head:refs/remotes/origin/main; git fetch -q --unshallow",
+		"by name, then all":     "ci origin main; git fetch -q --tags origin; git remote set-head origin --auto",
+		"options after origin":  "ci origin --jobs 2",
+		"submodules":            "add middle lib; add app lib; clone --recurse-submodules",
+		"removed submodule":     "add app lib; (cd app; git rm -q --cached libs/lib; rm -rf libs/lib; commit); clone",
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got := scanClone(t, script)("--strict clone"); got.Code != 0 {
+				t.Errorf("got %+v, want exit code 0", got)
 			}
 		})
 	}

@@ -83,8 +83,9 @@ func (r *reader) skipIf(path string, err error) {
 type source struct {
 	path        string
 	inDirectory bool
-	linked      bool // a directory has a link to it
-	gitObjects  bool // it is in the object directory of a repository
+	linked      bool        // a directory has a link to it
+	gitObjects  bool        // it is in the object directory of a repository
+	repository  *repository // of those objects, with --leaked
 }
 
 // Write counts the bytes that are read.
@@ -99,6 +100,12 @@ func (r *reader) scan(src source, in io.Reader) error {
 	r.matcher.report.Read.Files++
 	r.scanner.History = r.matcher.leaked && !src.linked
 	return r.scanner.Scan(r.session.Ctx, in, func(f scan.Find) error {
+		if f.Kind == scan.Submodule {
+			if src.repository != nil && !src.repository.hasIndex {
+				r.skipHistory(src.repository.dir, submodulesUnknown)
+			}
+			return nil
+		}
 		f.File = userinput.Redact(f.File)
 		f.History = f.History || src.gitObjects
 		r.err = r.matcher.add(find{Find: f, at: place{userinput.Redact(src.path), f.Place}, inDirectory: src.inDirectory})
@@ -130,6 +137,7 @@ func (r *reader) readPath(root string) error {
 		root += string(filepath.Separator)
 	}
 	objects := "" // the last object directory, with a trailing separator
+	var repo *repository
 	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			r.skipIf(path, err)
@@ -137,15 +145,24 @@ func (r *reader) readPath(root string) error {
 		}
 		if entry.IsDir() && isObjectDirectory(path) {
 			objects = filepath.Clean(path) + string(filepath.Separator)
+			if r.matcher.leaked {
+				repo = r.enterRepository(filepath.Join(path, ".."))
+			}
 		}
 		src := source{path: path, inDirectory: true, linked: entry.Type()&fs.ModeSymlink != 0}
 		src.gitObjects = objects != "" && strings.HasPrefix(path, objects)
+		if src.gitObjects {
+			src.repository = repo
+		}
 		if gap := historyGap(root, src, entry, r.matcher.leaked); gap != "" {
-			r.matcher.addSkipped(skipped{place: place{Path: userinput.Redact(path)}, Reason: gap, StrictOnly: true})
+			r.skipHistory(path, gap)
 			if entry.IsDir() {
 				return fs.SkipDir
 			}
 			return nil
+		}
+		if r.matcher.leaked && entry.Name() == ".git" {
+			r.listSubmodules(path)
 		}
 		regular := entry.Type().IsRegular()
 		if src.linked {
