@@ -108,7 +108,6 @@ var wrappers = map[string]func(string) string{
 	"zip":            func(s string) string { return zipOf(zip.Deflate, "dir/", "", "empty", "", "dir/k", s) },
 	"stored zip":     func(s string) string { return zipOf(zip.Store, "k", s, "z", "other") },
 	"sized zip":      func(s string) string { return rawZip(0, zip.Store, s) },
-	"APK":            func(s string) string { return withSigningBlock(zipOf(zip.Deflate, "k", s), 9, "signature") },
 	"git object":     looseObject,
 	"Secret":         inSecret,
 	"base64":         wrapped,
@@ -373,6 +372,8 @@ func FuzzContainers(f *testing.F) {
 		f.Add(wrap(text))
 	}
 	f.Add(deltaPack(text))
+	f.Add(withSigningBlock(zipOf(zip.Deflate, "k", text), 9, "signature"))
+	f.Add(tarOf("k", text)[:512+len(text)])
 	f.Add(inDiff(gzipped(text)))
 	key := newEd25519()
 	planted := pkcs8PEM(key)
