@@ -17,6 +17,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/nodetrust"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -192,7 +193,7 @@ func parseStatement(jws, typ string, limit int) (s signedStatement, err error) {
 		return s, fmt.Errorf("its x5c has %d certificates", len(h.X5C))
 	}
 	for _, der := range h.X5C {
-		c, err := x509.ParseCertificate(der)
+		c, err := userinput.ParseCertificate(der)
 		if err != nil {
 			return s, fmt.Errorf("read its x5c: %w", err)
 		}

@@ -209,7 +209,7 @@ func addConstraints(v *output.View, is *wire.Issuer) {
 	for _, c := range certs {
 		text := describeConstraints(compose.NameConstraints(c))
 		own := slices.ContainsFunc(is.Instances, func(i wire.IssuerInstance) bool { return i.Subject == "CN="+c.Subject.CommonName })
-		if line := cmp.Or(text, "none") + " in " + c.Subject.String(); text != configured && (own || text != "") && !slices.Contains(shown, line) {
+		if line := cmp.Or(text, "none") + " in " + userinput.FormatName(c.Subject); text != configured && (own || text != "") && !slices.Contains(shown, line) {
 			v.AddField("certified constraints", line)
 			shown = append(shown, line)
 		}
