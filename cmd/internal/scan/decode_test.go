@@ -325,11 +325,10 @@ func TestTruncatedContainers(t *testing.T) {
 		gzipped(text): 3, inZstd(text): 4, tarOf("a", "other", "k", text): headSize, zipOf(zip.Deflate, "a", "other", "k", text): 4, deltaPack(text): 8,
 	} {
 		for n := recognized; n <= len(input); n++ {
-			if strings.HasSuffix(input[:n], "\x00other") { // a complete layer from umoci
-				continue
-			}
-			if finds := scanAll(t, input[:n]); !has(finds, PrivateKey, key) && !slices.ContainsFunc(finds, isSkipped) {
-				t.Fatalf("the first %d bytes of %q pass silently", n, input)
+			isCompleteLayer := strings.HasSuffix(input[:n], "\x00other") // umoci writes these very bytes for one file
+			finds := scanAll(t, input[:n])
+			if passes := !has(finds, PrivateKey, key) && !slices.ContainsFunc(finds, isSkipped); passes != isCompleteLayer {
+				t.Fatalf("the first %d bytes of %q pass silently: %t, want %t", n, input, passes, isCompleteLayer)
 			}
 		}
 	}
