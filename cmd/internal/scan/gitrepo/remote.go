@@ -1,6 +1,7 @@
 package gitrepo
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -28,7 +29,8 @@ const (
 
 type remote struct {
 	name     string
-	hasURL   bool
+	url      string
+	only     bool // the repository has no other remote
 	refspecs []string
 	noTags   bool
 	included bool // its refspecs may be in an included file
@@ -48,7 +50,8 @@ func remotesOf(settings []setting) (remotes []*remote) {
 	for _, s := range settings {
 		switch s.section + "." + s.key {
 		case "remote.url":
-			named(s.subsection).hasURL = true
+			r := named(s.subsection)
+			r.url = cmp.Or(r.url, s.value) // git fetches from the first
 		case "remote.fetch":
 			r := named(s.subsection)
 			r.refspecs = append(r.refspecs, s.value)
@@ -58,7 +61,7 @@ func remotesOf(settings []setting) (remotes []*remote) {
 			named(s.value).upstream = true
 		}
 	}
-	return slices.DeleteFunc(remotes, func(r *remote) bool { return !r.hasURL })
+	return slices.DeleteFunc(remotes, func(r *remote) bool { return r.url == "" })
 }
 
 var plainName = regexp.MustCompile(`^\w[\w./-]{0,63}$`)
@@ -138,6 +141,7 @@ func RemoteGaps(dir string) (reasons []string) {
 	}
 	for _, r := range remotes {
 		r.included = config.files > 1
+		r.only = len(remotes) == 1
 		if gaps := r.configuredGaps(); len(gaps) > 0 {
 			reasons = append(reasons, gaps...)
 		} else if reason := r.fetchGap(dir); reason != "" {
@@ -169,7 +173,7 @@ func (r *remote) fetchGap(dir string) string {
 	if !ok || exists(filepath.Join(dir, "reftable")) { // reftable stores refs and reflogs in a binary format
 		return ""
 	}
-	if exists(filepath.Join(dir, prefix, "HEAD")) { // git clone created it
+	if hasDeliberateHead(dir, prefix) {
 		return ""
 	}
 	lastFetch, err := readFile(filepath.Join(dir, "FETCH_HEAD"))
@@ -185,11 +189,37 @@ func (r *remote) fetchGap(dir string) string {
 		return ""
 	}
 	// A fetch that changes no ref is not logged. It shows if the last fetch cannot have been a logged one.
+	if r.usedConfiguredRefspecs(lastFetch) {
+		return ""
+	}
+	// If the remote has only the upstream branch, a fetch of all branches looks like a fetch of that one.
 	onlyBranchesAndTags := strings.Contains(lastFetch, "\tbranch '") && !strings.Contains(lastFetch, "\t'")
-	if onlyBranchesAndTags && slices.ContainsFunc(refspecs, ciRefspec.MatchString) {
+	if r.upstream && onlyBranchesAndTags && slices.ContainsFunc(refspecs, ciRefspec.MatchString) {
 		return ""
 	}
 	return narrowFetch
+}
+
+// usedConfiguredRefspecs reports whether FETCH_HEAD is from a fetch of this remote without a refspec on
+// the command line. Only such a fetch marks a branch as not-for-merge.
+func (r *remote) usedConfiguredRefspecs(lastFetch string) bool {
+	address := r.url[strings.LastIndexByte(r.url, '@')+1:] // FETCH_HEAD omits the user
+	address = strings.TrimSuffix(strings.TrimRight(address, "/"), ".git")
+	for line := range strings.Lines(lastFetch) {
+		// The URL may differ because of url.*.insteadOf, so compare it only if there are other remotes.
+		if strings.Contains(line, "\tnot-for-merge\tbranch '") && (r.only || strings.HasSuffix(line, address+"\n")) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasDeliberateHead reports whether git clone or git remote set-head has set the remote's HEAD. Some
+// versions of git, such as 2.49, also create it when they fetch a single branch.
+func hasDeliberateHead(dir, prefix string) bool {
+	log, _ := readFile(filepath.Join(dir, "logs", prefix, "HEAD")) // the scan lists what is unreadable
+	onlyFetched := log != "" && strings.Count(log, "\tfetch\n") == strings.Count(log, "\n")
+	return exists(filepath.Join(dir, prefix, "HEAD")) && !onlyFetched
 }
 
 // ciRefspec matches the refspecs for a commit ID, and for the refs of pull requests and pipelines.
@@ -218,6 +248,9 @@ func hasRefs(dir, prefix string) bool {
 // loggedRefspecs returns the refspecs of the fetches in the reflogs below a directory.
 func (r *remote) loggedRefspecs(logs string) (refspecs []string) {
 	for _, path := range filesIn(logs) {
+		if path == filepath.Join(logs, "HEAD") { // its entries omit the arguments
+			continue
+		}
 		log, _ := readFile(path) // the scan lists what is unreadable
 		for line := range strings.Lines(log) {
 			_, message, _ := strings.Cut(line, "\t")
