@@ -58,8 +58,7 @@ func (r *reader) enterRepository(dir string) *repository {
 	for _, reason := range gitrepo.RemoteGaps(dir) {
 		r.skipHistory(dir, reason)
 	}
-	_, hasIndex := gitrepo.Submodules(dir)
-	return &repository{dir: dir, hasIndex: hasIndex}
+	return &repository{dir: dir, hasIndex: gitrepo.HasIndex(dir)}
 }
 
 const (
@@ -74,9 +73,9 @@ func (r *reader) listSubmodules(dotGit string) {
 	if !ok {
 		return
 	}
-	paths, _ := gitrepo.Submodules(dir) // see repository.hasIndex
-	for _, path := range paths {
-		path = filepath.Join(filepath.Dir(dotGit), path)
+	checkout := filepath.Dir(dotGit)
+	for _, path := range gitrepo.Submodules(checkout, dir) {
+		path = filepath.Join(checkout, path)
 		if _, err := os.Lstat(filepath.Join(path, ".git")); err != nil {
 			r.skipHistory(path, submoduleNotCheckedOut)
 		}

@@ -13,8 +13,8 @@ import (
 	"slices"
 )
 
-// This file finds submodules in the index (see gitformat-index(5)). Unlike .gitmodules, the index lists
-// exactly those that git would check out, and is present in a sparse checkout.
+// This file finds submodules in the index (see gitformat-index(5)). .gitmodules alone may list removed
+// submodules, and may be absent from a sparse checkout.
 
 const (
 	maxPath       = 4096
@@ -23,18 +23,46 @@ const (
 
 var errBadIndex = errors.New("the index is damaged, sparse or of an unknown version")
 
-// Submodules returns the paths of the submodules in the checkout of a git directory. ok is false if it has
-// no index that lists them, as in a bare repository.
-func Submodules(dir string) (paths []string, ok bool) {
+const modulesFile = ".gitmodules"
+
+// HasIndex reports whether a git directory has an index that lists its submodules. A bare repository has none.
+func HasIndex(dir string) bool {
+	_, ok := readIndexes(dir)
+	return ok
+}
+
+// Submodules returns the paths of the submodules that git would clone into a checkout. dir is its git directory.
+// It omits those that .gitmodules lacks: a nested repository that was committed by mistake has no URL,
+// and a shared index retains removed entries.
+func Submodules(checkout, dir string) []string {
+	paths, _ := readIndexes(dir) // see HasIndex
+	tracked := slices.Contains(paths, modulesFile)
+	paths = slices.DeleteFunc(paths, func(path string) bool { return path == modulesFile || !filepath.IsLocal(path) })
+	text, errRead := readFile(filepath.Join(checkout, modulesFile))
+	settings, errParse := parseConfig(text)
+	if tracked && (errRead != nil || errParse != nil) {
+		return paths
+	}
+	declared := map[string]bool{}
+	for _, s := range settings {
+		if s.section == "submodule" && s.key == "path" {
+			declared[filepath.Clean(s.value)] = true
+		}
+	}
+	return slices.DeleteFunc(paths, func(path string) bool { return !declared[path] })
+}
+
+// readIndexes returns the paths of the submodules and of .gitmodules in the index and the shared indexes.
+func readIndexes(dir string) (paths []string, ok bool) {
 	shared, _ := fs.Glob(os.DirFS(dir), "sharedindex.*") // the pattern is valid
 	for _, name := range append(shared, "index") {
 		found, err := readIndex(filepath.Join(dir, name))
-		if err != nil {
+		if err != nil || len(paths)+len(found) > maxSubmodules {
 			return nil, false
 		}
 		paths = append(paths, found...)
 	}
-	return slices.DeleteFunc(paths, func(path string) bool { return !filepath.IsLocal(path) }), true
+	return paths, true
 }
 
 func readIndex(path string) (submodules []string, err error) {
@@ -100,7 +128,7 @@ func parseIndex(r io.Reader, idSize int) (submodules []string, _ error) {
 		if len(path) > maxPath || min(len(path), lengthMask) != int(flags&lengthMask) || mode == directory || len(submodules) > maxSubmodules {
 			return nil, errBadIndex
 		}
-		if mode == gitlink {
+		if mode == gitlink || string(path) == modulesFile {
 			submodules = append(submodules, string(path))
 		}
 	}
