@@ -31,6 +31,9 @@ func parseConfig(text string) (settings []setting, err error) {
 		if err != nil {
 			return nil, err
 		}
+		if len(settings) > maxSettings {
+			return nil, errBadConfig
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 const (
 	maxFileSize    = 4 << 20
 	maxConfigFiles = 32
+	maxSettings    = 100_000 // in a file and those that it includes; each takes far more memory than its text
 )
 
 var errSpecialFile = errors.New("it is not a regular file")
@@ -74,6 +75,7 @@ func resolve(path, file string) string {
 // A configReader follows the includes of a repository's configuration.
 type configReader struct {
 	files    int
+	parsed   int // the number of settings in those files
 	settings []setting
 }
 
@@ -93,6 +95,10 @@ func (r *configReader) read(path string, conditional bool) error {
 	settings, err := parseConfig(text)
 	if err != nil {
 		return err
+	}
+	r.parsed += len(settings)
+	if r.parsed > maxSettings {
+		return errBadConfig
 	}
 	for _, s := range settings {
 		switch {

@@ -73,6 +73,20 @@ func TestUnreadableConfig(t *testing.T) {
 	}
 }
 
+func TestSettingsAreBounded(t *testing.T) {
+	if _, err := parseConfig(strings.Repeat("a\n", maxSettings+1)); err == nil {
+		t.Error("a file with too many settings was parsed")
+	}
+	path := filepath.Join(t.TempDir(), "config")
+	if err := os.WriteFile(path, []byte("[include]\npath = config\n"+strings.Repeat("a\n", maxSettings/2)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var config configReader
+	if err := config.read(path, false); err == nil || config.files != 2 {
+		t.Errorf("got %v after %d files, want an error after 2", err, config.files)
+	}
+}
+
 // FuzzIndex checks that each submodule's path is bounded, and takes up an entry.
 func FuzzIndex(f *testing.F) {
 	entry := strings.Repeat("\x00", 26) + "\xe0\x00" + strings.Repeat("\x00", 32) + "\x00\x03"
