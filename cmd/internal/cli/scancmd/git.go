@@ -24,6 +24,16 @@ func isObjectDirectory(path string) bool {
 	return filepath.Base(path) == "objects" && isGitDirectory(filepath.Join(path, ".."))
 }
 
+// isMaintenanceLock reports whether src is the empty lock file of git's background maintenance. It appears
+// briefly after each fetch, and would be listed as unreadable if it vanished before it is opened.
+func isMaintenanceLock(src source) bool {
+	if !src.gitObjects || filepath.Base(src.path) != "maintenance.lock" {
+		return false
+	}
+	info, err := os.Lstat(src.path)
+	return os.IsNotExist(err) || (err == nil && info.Size() == 0)
+}
+
 // historyGap returns why a directory entry shows that the scan of root misses git history, or "".
 func historyGap(root string, src source, entry fs.DirEntry, leaked bool) string {
 	name, isObjects := entry.Name(), isObjectDirectory(src.path)

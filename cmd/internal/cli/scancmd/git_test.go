@@ -236,6 +236,19 @@ func TestCompleteClones(t *testing.T) {
 	}
 }
 
+func TestMaintenanceLockIsNotOpened(t *testing.T) {
+	scan := scanClone(t, "clone")
+	want := scan("--strict clone")
+	shell(t, "clone", ": >.git/objects/maintenance.lock")
+	if got := scan("--strict clone"); got.Code != 0 || got.Stderr != want.Stderr {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	shell(t, "clone", "cp ../key .git/objects/maintenance.lock")
+	if got := scan("--strict clone"); got.Code != 5 {
+		t.Errorf("with a key in the file: got %+v, want exit code 5", got)
+	}
+}
+
 func TestMemberNamesStayText(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const name = "k\x1b[2J\n  next: rm"

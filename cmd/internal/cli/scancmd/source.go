@@ -154,6 +154,9 @@ func (r *reader) readPath(root string) error {
 		if src.gitObjects {
 			src.repository = repo
 		}
+		if isMaintenanceLock(src) {
+			return nil
+		}
 		if gap := historyGap(root, src, entry, r.matcher.leaked); gap != "" {
 			r.skipHistory(path, gap)
 			if entry.IsDir() {
