@@ -65,6 +65,7 @@ type repository struct {
 
 // enterRepository lists what the repository in a git directory has not fetched from its remotes.
 func (r *reader) enterRepository(dir string) *repository {
+	r.readHistory = true
 	for _, reason := range gitrepo.RemoteGaps(dir) {
 		r.skipHistory(dir, reason)
 	}

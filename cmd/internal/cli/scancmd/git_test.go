@@ -249,6 +249,26 @@ func TestMaintenanceLockIsNotOpened(t *testing.T) {
 	}
 }
 
+// The files of these clones do not show what they lack.
+func TestUndetectableGapsAreMentioned(t *testing.T) {
+	const limit = "git branches, tags and submodules that were not fetched"
+	for _, script := range []string{
+		"clone --bare --single-branch",
+		"clone --mirror --single-branch",
+		"clone --single-branch; git remote set-branches origin '*'",
+	} {
+		t.Run(script, func(t *testing.T) {
+			scan := scanClone(t, "hide; "+script)
+			if got := scan("--strict clone"); !strings.Contains(got.Stderr, limit) {
+				t.Errorf("got %+v, want %q", got, limit)
+			}
+			if got := scan("key"); strings.Contains(got.Stderr, limit) {
+				t.Errorf("without a repository: got %+v", got)
+			}
+		})
+	}
+}
+
 func TestMemberNamesStayText(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const name = "k\x1b[2J\n  next: rm"

@@ -98,6 +98,10 @@ var notSearched = []string{
 	"linked subdirectories",
 }
 
+// notFetched is added to notSearched if the scan has read git's objects. A clone's files do not show every gap:
+// a bare clone of one branch, for example, has the same settings as one of a remote that has only that branch.
+const notFetched = "git branches, tags and submodules that were not fetched"
+
 // An amount counts sources as they are stored: an archive is one file, with its compressed size.
 type amount struct {
 	Files int   `json:"files"`
@@ -155,6 +159,9 @@ func run(s *cmdutil.Session) error {
 	}
 	result := r.matcher.report
 	result.NotSearched = notSearched
+	if r.readHistory {
+		result.NotSearched = append(slices.Clone(notSearched), notFetched)
+	}
 	if err := result.print(s); err != nil {
 		return err
 	}

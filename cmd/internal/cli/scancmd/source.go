@@ -41,11 +41,12 @@ var (
 // A reader passes the finds of each source to the matcher. A source that fails is skipped, but a failed
 // lookup ends the scan.
 type reader struct {
-	session  *cmdutil.Session
-	scanner  scan.Scanner
-	matcher  *matcher
-	progress *cmdutil.Progress
-	err      error // of a lookup
+	session     *cmdutil.Session
+	scanner     scan.Scanner
+	matcher     *matcher
+	progress    *cmdutil.Progress
+	err         error // of a lookup
+	readHistory bool  // the scan has entered a git repository
 }
 
 func (r *reader) stopped() error { return cmp.Or(r.err, r.session.Ctx.Err()) }
