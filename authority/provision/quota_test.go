@@ -147,3 +147,30 @@ func TestThrottledAdoptionDoesNotExcludeHolder(t *testing.T) {
 		t.Error("the replacement has not been generated")
 	}
 }
+
+// Adoptions that began at different times must not renew the pause in turns.
+func TestThrottledAdoptionsShareOnePause(t *testing.T) {
+	c := newCustodyCluster(t)
+	keys := c.createKeys(1)
+	for _, n := range c.nodes {
+		n.store.Fail(hsmtest.OpLocate, hsm.ErrBusy, -1)
+	}
+	passes := func(count int) {
+		for range count {
+			for _, n := range c.nodes {
+				n.r.pass(t.Context())
+			}
+			c.Pass(t, 300*time.Millisecond)
+		}
+	}
+	for _, name := range []string{"first", "second"} {
+		sharing := &authority.SharingSpec{PublicKey: spkiOf(newP256()), Object: "pkcs11:object=" + name}
+		c.ok(c.CreateKey(t.Context(), asAdmin, keySpec(name, sharing)))
+		passes(2)
+	}
+	c.replaceKeys(keys)
+	passes(20)
+	if c.View().Version(keys[0], 2).Shared.SPKI == nil {
+		t.Error("the replacement has not been generated")
+	}
+}

@@ -77,7 +77,9 @@ func (r *Reconciler) stepTransfer(ctx context.Context, view *state.View, t *life
 	if errors.Is(err, hsm.ErrBusy) && t.Open() && t.TransportKey == nil {
 		// The nodes may share a quota. With a growing backoff, this one would lose its share, and the
 		// other holders would stop waiting for it.
-		r.throttledUntil = r.Clock().Add(firstDelay)
+		if now := r.Clock(); !now.Before(r.throttledUntil) { // adoptions would otherwise extend the pause in turns
+			r.throttledUntil = now.Add(firstDelay)
+		}
 		a.backoff.until = r.throttledUntil // an adoption does not wait in mayAnnounce
 		r.queued = true
 		if !a.throttled {
