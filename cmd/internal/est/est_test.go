@@ -132,7 +132,8 @@ func (f *fixture) serve(t testing.TB, r *http.Request) *reply {
 		t.Errorf("the error is not one line: %q", w.Body)
 	}
 	// libest finds the challenge only in this spelling, which Header.Get does not look for.
-	if challenge := strings.Join(w.Header()["WWW-Authenticate"], ","); strings.HasPrefix(challenge, "Basic ") != (w.Code == http.StatusUnauthorized) {
+	sent := map[string][]string(w.Header())
+	if challenge := strings.Join(sent["WWW-Authenticate"], ","); strings.HasPrefix(challenge, "Basic ") != (w.Code == http.StatusUnauthorized) {
 		t.Errorf("status %d has the challenge %q", w.Code, challenge)
 	}
 	for _, token := range []string{routerToken, tenantToken} {

@@ -107,7 +107,8 @@ func isPGPKeyPacket(in cryptobyte.String) bool {
 	}
 	switch algorithm {
 	case pgpRSA, pgpRSASignOnly, pgpElgamal, pgpDSA:
-		return skipPGPNumber(&in) && skipPGPNumber(&in)
+		hasFirstNumber := skipPGPNumber(&in)
+		return hasFirstNumber && skipPGPNumber(&in)
 	case pgpECDH, pgpECDSA, pgpEdDSALegacy:
 		var curve cryptobyte.String
 		return in.ReadUint8LengthPrefixed(&curve) && len(curve) <= 10 && skipPGPNumber(&in)
