@@ -141,6 +141,9 @@ func (ca *CA) verifierWarnings(c *x509.Certificate) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("Go programs will reject the certificate, although its CA's name constraints allow it: %v", err))
 		}
 	}
+	if cn := c.Subject.CommonName; !c.IsCA && ca.forbidsCommonName(cn, c.DNSNames) {
+		warnings = append(warnings, fmt.Sprintf("Java will reject the certificate, because it applies the CA's name constraints to the common name %q: request a permitted DNS name too", cn))
+	}
 	if slices.ContainsFunc(ca.chain, hasMappedRange) {
 		warnings = append(warnings, "programs built with Go 1.27 or later will reject the certificate, because a CA in its chain has a name constraint for IPv4-mapped IPv6 addresses")
 	}

@@ -36,6 +36,11 @@ func (ca *CA) permitsIP(ip net.IP) bool {
 	})
 }
 
+// forbidsCommonName reports whether a verifier may take a common name for a DNS name that the chain forbids.
+func (ca *CA) forbidsCommonName(name string, dnsNames []string) bool {
+	return len(dnsNames) == 0 && looksLikeHost(name) && !ca.permitsDNS(name)
+}
+
 // acceptSubject sees to it that no verifier refuses a certificate for its common name. A
 // plain name such as admin gets a DNS name beside it that is permitted, if the requester may
 // have that: then verifiers look at no common name, and whoever maps it to an account finds
@@ -44,7 +49,7 @@ func (ca *CA) acceptSubject(o Order, subject string, names *Names) error {
 	if ip := net.ParseIP(subject); ip != nil && len(names.IPs) == 0 && !ca.permitsIP(ip) {
 		return ca.foreign(subject, "an address")
 	}
-	if len(names.DNS) > 0 || !looksLikeHost(subject) || ca.permitsDNS(subject) {
+	if !ca.forbidsCommonName(subject, names.DNS) {
 		return nil
 	}
 	if strings.Contains(subject, ".") {
@@ -59,7 +64,7 @@ func (ca *CA) acceptSubject(o Order, subject string, names *Names) error {
 			}
 		}
 	}
-	return nil // only Java refuses it, and others may want the name as it is
+	return nil // only Java refuses it, which verifierWarnings reports, and others may want the name as it is
 }
 
 func (ca *CA) foreign(subject, what string) error {

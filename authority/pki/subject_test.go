@@ -63,6 +63,10 @@ func TestCommonNameUnderConstraints(t *testing.T) {
 			t.Errorf("%q: %v", c.name, err)
 			continue
 		}
+		warnsOfJava := slices.ContainsFunc(d.Warnings, func(w string) bool { return strings.HasPrefix(w, "Java will reject") })
+		if want := c.who.Name == signer.Name; warnsOfJava != want {
+			t.Errorf("%q of %s: got the warnings %q", c.name, c.who.Name, d.Warnings)
+		}
 		cert := ca.sign(t, d)
 		if !slices.Equal(cert.DNSNames, c.dns) || !slices.Equal(d.Names.DNS, c.dns) || c.name != "" && cert.Subject.CommonName != c.name {
 			t.Errorf("%q: %s with %v", c.name, cert.Subject, cert.DNSNames)
