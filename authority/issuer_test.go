@@ -3,6 +3,7 @@ package authority_test
 import (
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/authority"
@@ -65,6 +66,16 @@ func TestCreateIssuer(t *testing.T) {
 	}
 	if _, err := s.CreateKey(ctx, as("admin"), authority.KeySpec{Name: "raw", Purpose: "certificate", Owner: "o", Reason: "r"}); err == nil {
 		t.Error("a key of purpose certificate was made without its issuer")
+	}
+}
+
+func TestRotatingRootWarnsThatVerifiersLackIt(t *testing.T) {
+	_, s := buildPKI(t)
+	for key, want := range map[string]bool{"root": true, "corp": false} {
+		r, err := s.Rotate(ctx, as("admin"), authority.RotateSpec{Key: key})
+		if warns := strings.Contains(strings.Join(r.Warnings, "\n"), "new root certificate"); err != nil || warns != want {
+			t.Errorf("%s: got the warnings %q, %v", key, r.Warnings, err)
+		}
 	}
 }
 
