@@ -76,6 +76,8 @@ type File struct {
 
 	label string // of the first object of a PEM or DER file
 	leaf  bool   // the first object is a certificate that is not a CA's
+
+	keystore bool
 }
 
 // Inspect identifies a file by its content. It opens only regular files, and reports any other or
@@ -96,6 +98,7 @@ func Inspect(name string) File {
 	}
 	defer clear(head) // it may be a private key
 	file.identify(head)
+	file.keystore = file.isKeystore(head)
 	return file
 }
 

@@ -332,7 +332,7 @@ func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
 	if root := s.String("root-out"); cmdutil.IsPKCS12(root) && cmdutil.SamePath(root, s.String("out")) {
 		return 0, cmdutil.Usagef("--out and --root-out name the same file")
 	}
-	if err := cmp.Or(s.ProtectKeys(s.String("out"), s.String("root-out")), s.ProtectKeystore(s.String("root-out"))); err != nil {
+	if err := s.ProtectKeys(s.String("out"), s.String("root-out")); err != nil {
 		return 0, err
 	}
 	if err := checkWritable(s.String("out"), s.String("root-out")); err != nil {

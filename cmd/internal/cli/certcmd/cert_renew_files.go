@@ -2,7 +2,6 @@ package certcmd
 
 import (
 	"bytes"
-	"cmp"
 	"crypto"
 	"crypto/x509"
 	"errors"
@@ -70,7 +69,7 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 	if s.IsSet("alias") && f.keystoreEditor(nil) != nil && f.store.alias(f.keystoreSource()) != s.String("alias") {
 		s.Notef("warning: --alias applies only to a new file from PEM; %s keeps its alias, which keytool -changealias changes", out)
 	}
-	if err := cmp.Or(s.ProtectKeys(root), s.ProtectKeystore(root)); err != nil || !s.Bool("daemon") {
+	if err := s.ProtectKeys(root); err != nil || !s.Bool("daemon") {
 		return f, err
 	}
 	return f, f.checkAtStartup()

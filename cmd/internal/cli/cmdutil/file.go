@@ -81,12 +81,15 @@ func SyncFile(f *os.File) error {
 // SecretMode is the mode of files that contain secrets.
 const SecretMode fs.FileMode = 0o600
 
-// ProtectKeys refuses to overwrite a private key, because it may be the only copy. Commands
+// ProtectKeys refuses to overwrite a private key or a keystore, because it may be the only copy. Commands
 // call it before they send a request.
 func (s *Session) ProtectKeys(outs ...string) error {
 	for _, name := range outs {
 		if name == "-" {
 			continue // stdout
+		}
+		if err := s.protectKeystore(name); err != nil {
+			return err
 		}
 		if at, err := os.Stat(name); err != nil || !at.Mode().IsRegular() || at.Size() > userinput.MaxKeyFile {
 			continue // no file, or a file that holds no key

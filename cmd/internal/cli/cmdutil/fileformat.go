@@ -2,12 +2,12 @@ package cmdutil
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/certfile"
 	"github.com/chancery-project/chancery/cmd/internal/fileformat"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -109,15 +109,18 @@ func EncodeRoots(name, rootsPEM string, der bool) ([]byte, error) {
 	return roots[0].Raw, nil
 }
 
-// ProtectKeystore refuses to overwrite a PKCS#12 file, unless it is a trust store as EncodeRoots writes
-// it. Any other may contain the only copy of a key, which cannot be checked without its password.
-func (s *Session) ProtectKeystore(name string) error {
-	if info, err := os.Stat(name); !IsPKCS12(name) || err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
-		return nil //nolint:nilerr // there is nothing to lose, or writing reports the cause
+// protectKeystore refuses to overwrite a keystore, unless it is a trust store as EncodeRoots writes it
+// under that name. Any other may contain the only copy of a key, which cannot be checked without its password.
+func (s *Session) protectKeystore(name string) error {
+	if !fileformat.Inspect(name).IsKeystore() {
+		return nil
 	}
-	data, err := s.ReadFile(name, userinput.MaxCertificateFile)
-	if err != nil || certfile.IsTrustStore(data) {
-		return err
+	if IsPKCS12(name) {
+		data, err := s.ReadFile(name, userinput.MaxCertificateFile)
+		if err != nil || certfile.IsTrustStore(data) {
+			return err
+		}
 	}
-	return &wire.Error{Code: "key_exists", Message: name + " may hold a private key and will not be overwritten", Hint: "choose another file"}
+	return &wire.Error{Code: "key_exists", Message: name + " is a keystore that may hold a private key, and will not be overwritten",
+		Hint: "choose another file; to add a certificate to the keystore afterwards, run: keytool -importcert -alias ALIAS -file FILE -keystore " + shell.Quote(name)}
 }

@@ -51,6 +51,9 @@ type Update struct {
 // of another.
 func Open(s *cmdutil.Session) (*Updater, error) {
 	u := &Updater{out: s.String("out"), roots: s.String("roots"), Warn: func(text string) { s.Notef("warning: %s", output.Sanitize(text)) }}
+	if err := s.ProtectKeys(u.out); err != nil { // or the hint below would advise deleting a key
+		return nil, err
+	}
 	switch lock, err := osfile.Lock(u.out + ".lock"); {
 	case errors.Is(err, errors.ErrUnsupported):
 	case errors.Is(err, osfile.ErrLocked):

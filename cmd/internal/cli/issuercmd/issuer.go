@@ -125,7 +125,7 @@ func newCmdIssuerShow() *cmdutil.Command {
 }
 
 func showIssuer(s *cmdutil.Session) error {
-	if err := cmp.Or(s.CheckDERFlag(s.String("roots")), s.ProtectKeystore(s.String("roots"))); err != nil {
+	if err := cmp.Or(s.CheckDERFlag(s.String("roots")), s.ProtectKeys(s.String("roots"))); err != nil {
 		return err
 	}
 	is, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Issuer, s.Arg(0)))
