@@ -107,11 +107,11 @@ func (w *walk) reportHistoryGap(in *bufio.Reader, l layer) {
 	l.History = true
 	switch {
 	case name == "shallow" && shallowCommit.Match(head):
-		w.report(l, Find{Kind: Unopened, Problem: ShallowClone})
+		w.report(l, Find{Kind: Unopened, Problem: gitrepo.InArchive(ShallowClone)})
 	case name == "config" && bytes.Contains(head, []byte("[core]")):
 		text, _ := in.Peek(in.Size()) // the next read fails again
 		for _, reason := range gitrepo.ConfigGaps(string(text)) {
-			w.report(l, Find{Kind: Unopened, Problem: reason})
+			w.report(l, Find{Kind: Unopened, Problem: gitrepo.InArchive(reason)})
 		}
 	case path.Ext(name) == ".promisor" && strings.HasSuffix(dir, "objects/pack/"):
 		w.report(l, Find{Kind: Unopened, Problem: PartialClone})

@@ -24,6 +24,22 @@ check_recipe() {
 	cd ../clone
 	refused 'incomplete' chancery scan --leaked --strict .
 	refused 'leaked and still valid' sh -e "$recipe"
+
+	# The same branch, in a shallow submodule of a shallow submodule.
+	local -x GIT_ALLOW_PROTOCOL=file
+	local inner=origin outer
+	for outer in middle app; do
+		git init -q -b main "$work/$outer"
+		cd "$work/$outer"
+		git submodule -q add "file://$work/$inner" lib
+		commit 'add a submodule'
+		inner=$outer
+	done
+	git clone -q --depth 1 --recurse-submodules --shallow-submodules "file://$PWD" ../nested
+	cd ../nested
+	refused 'incomplete' chancery scan --leaked --strict .
+	refused 'leaked and still valid' sh -e "$recipe"
+	refused 'skipped: 0' chancery scan --leaked --strict .
 	popd
 	rm -rf "$work"
 }

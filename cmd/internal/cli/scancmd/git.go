@@ -51,7 +51,7 @@ func historyGap(root string, src source, entry fs.DirEntry, leaked bool) string 
 	case src.gitObjects && strings.HasSuffix(name, ".promisor"):
 		return scan.PartialClone
 	case name == "shallow" && isGitDirectory(filepath.Dir(src.path)):
-		return scan.ShallowClone
+		return gitrepo.InRepository(filepath.Dir(src.path), scan.ShallowClone)
 	}
 	return ""
 }
@@ -67,7 +67,7 @@ type repository struct {
 func (r *reader) enterRepository(dir string) *repository {
 	r.readHistory = true
 	for _, reason := range gitrepo.RemoteGaps(dir) {
-		r.skipHistory(dir, reason)
+		r.skipHistory(dir, gitrepo.InRepository(dir, reason))
 	}
 	return &repository{dir: dir, hasIndex: gitrepo.HasIndex(dir)}
 }
@@ -88,7 +88,7 @@ func (r *reader) listSubmodules(dotGit string) {
 	for _, path := range gitrepo.Submodules(checkout, dir) {
 		path = filepath.Join(checkout, path)
 		if _, err := os.Lstat(filepath.Join(path, ".git")); err != nil {
-			r.skipHistory(path, submoduleNotCheckedOut)
+			r.skipHistory(path, gitrepo.InRepository(checkout, submoduleNotCheckedOut))
 		}
 	}
 }

@@ -47,6 +47,7 @@ func TestRepositoriesAndArchives(t *testing.T) {
 		"revoked in history":  {script: "leak", args: "--leaked repo", revoked: true, output: "revoked"},
 		"revoked in checkout": {script: "leak; cp ../key .; tar cf ../repo.tar .", args: "--leaked repo.tar", revoked: true, code: 5, strict: 5, output: "revoked"},
 		"without --leaked":    {script: "leak", args: "repo", strict: 1, output: "only with --leaked"},
+		"thin pack":           {script: "seq 900 >f; commit; seq 901 >f; commit; printf 'HEAD\\n^HEAD~\\n' | git pack-objects -q --thin --revs --stdout >.git/objects/pack/thin.pack", args: "--leaked repo", strict: 1, output: "run git -C repo repack -ad"},
 		"shallow clone":       {script: `leak; git clone -q --depth 1 "file://$PWD" ../clone`, args: "--leaked clone", strict: 1, output: "fetch the full history"},
 		"partial clone":       {script: `leak; git config uploadpack.allowFilter true; git clone -q --filter=blob:none "file://$PWD" ../clone`, args: "--leaked clone", strict: 1, output: "scan a full clone"},
 		"alternates":          {script: "leak; git clone -q --shared . ../clone", args: "--leaked clone", strict: 1, output: "elsewhere"},
@@ -131,32 +132,35 @@ func TestIncompleteClones(t *testing.T) {
 	const single, narrow, submodule = "has only some branches of origin", "only some branches of origin have been fetched", "is not checked out"
 	remedy := regexp.MustCompile(`(?:run|with) (git .*), and scan again`)
 	for name, c := range map[string]struct{ script, reason string }{
-		"shallow":                {"hide; clone --depth 1", single},
-		"unshallowed":            {"hide; clone --depth 1; git fetch -q --unshallow", single},
-		"single branch":          {"hide; clone --single-branch -o up", "only some branches of up"},
-		"tag":                    {"hide; clone --single-branch --branch v1", single},
-		"no tags":                {"hide_in_tag; clone --no-tags", "omits the tags"},
-		"bare and shallow":       {"hide; clone --bare --depth 1", "may have only one branch"},
-		"second remote":          {`git clone -q repo fork; hide; git clone -q fork clone; git -C clone remote add -f -t main up "$url"`, "some branches of up"},
-		"unfetched remote":       {`git clone -q repo fork; hide; git clone -q fork clone; git -C clone remote add up "$url"`, "up have not been fetched"},
-		"included refspec":       {`hide; clone --single-branch; mv .git/config .git/more; git config include.path more`, single},
-		"conditional wildcard":   {`hide; clone --single-branch; git config -f .git/more remote.origin.fetch '+refs/heads/*:refs/remotes/origin/*'; git config includeIf.onbranch:x.path more`, single},
-		"wildcard after a tag":   {`hide; clone --single-branch --branch v1; git remote set-branches origin '*'`, "have not been fetched"},
-		"fetched by name":        {"hide; ci origin main", narrow},
-		"GitHub's push":          {"hide; ci --no-tags --depth=1 origin +$head:refs/remotes/origin/main", narrow},
-		"GitHub's pull request":  {"hide; ci --no-tags origin +$head:refs/remotes/pull/1/merge", "have not been fetched"},
-		"GitLab's default":       {"hide; ci origin +$head:refs/pipelines/1 +refs/heads/main:refs/remotes/origin/main --depth 20 --prune", narrow},
-		"HEAD from git 2.49":     {"hide; ci origin +$head:refs/remotes/origin/main; git symbolic-ref -m fetch refs/remotes/origin/HEAD refs/remotes/origin/main", narrow},
-		"GitLab's, then by name": {"hide; ci origin +$head:refs/pipelines/1 +refs/heads/main:refs/remotes/origin/main; git fetch -q origin main", narrow},
-		"another remote's fetch": {"git clone -q repo fork; hide; ci origin main; git remote add -f up ../fork", narrow},
-		"submodule":              {"hide; add app lib; clone", submodule},
-		"nested submodule":       {"hide; add middle lib; add app lib; clone; git submodule -q update --init", "clone/libs/lib/libs/lib: the submodule"},
-		"quoted path and CRLF":   {`hide; add app 'a "b"; #c'; clone; printf '\r\n' >>.gitmodules`, submodule},
-		"update = none":          {"hide; add app lib; clone; git config submodule.libs/lib.update none", submodule},
-		"index version 4":        {"hide; add app lib; clone; git update-index --index-version 4", "libs/lib: the submodule"},
-		"index version 3":        {"hide; add app lib; clone; git update-index --skip-worktree libs/a", "libs/lib: the submodule"},
-		"split index":            {"hide; add app lib; clone; git update-index --split-index", "libs/lib: the submodule"},
-		"SHA-256":                {"rm -rf repo/.git; export GIT_DEFAULT_HASH=sha256; (cd repo; git init -q -b main; commit); hide; add app lib; clone", "libs/lib: the submodule"},
+		"shallow":                 {"hide; clone --depth 1", single},
+		"unshallowed":             {"hide; clone --depth 1; git fetch -q --unshallow", single},
+		"single branch":           {"hide; clone --single-branch -o up", "only some branches of up"},
+		"tag":                     {"hide; clone --single-branch --branch v1", single},
+		"no tags":                 {"hide_in_tag; clone --no-tags", "omits the tags"},
+		"bare and shallow":        {"hide; clone --bare --depth 1", "may have only one branch"},
+		"second remote":           {`git clone -q repo fork; hide; git clone -q fork clone; git -C clone remote add -f -t main up "$url"`, "some branches of up"},
+		"unfetched remote":        {`git clone -q repo fork; hide; git clone -q fork clone; git -C clone remote add up "$url"`, "up have not been fetched"},
+		"included refspec":        {`hide; clone --single-branch; mv .git/config .git/more; git config include.path more`, single},
+		"conditional wildcard":    {`hide; clone --single-branch; git config -f .git/more remote.origin.fetch '+refs/heads/*:refs/remotes/origin/*'; git config includeIf.onbranch:x.path more`, single},
+		"wildcard after a tag":    {`hide; clone --single-branch --branch v1; git remote set-branches origin '*'`, "have not been fetched"},
+		"fetched by name":         {"hide; ci origin main", narrow},
+		"GitHub's push":           {"hide; ci --no-tags --depth=1 origin +$head:refs/remotes/origin/main", narrow},
+		"GitHub's pull request":   {"hide; ci --no-tags origin +$head:refs/remotes/pull/1/merge", "have not been fetched"},
+		"GitLab's default":        {"hide; ci origin +$head:refs/pipelines/1 +refs/heads/main:refs/remotes/origin/main --depth 20 --prune", narrow},
+		"HEAD from git 2.49":      {"hide; ci origin +$head:refs/remotes/origin/main; git symbolic-ref -m fetch refs/remotes/origin/HEAD refs/remotes/origin/main", narrow},
+		"GitLab's, then by name":  {"hide; ci origin +$head:refs/pipelines/1 +refs/heads/main:refs/remotes/origin/main; git fetch -q origin main", narrow},
+		"another remote's fetch":  {"git clone -q repo fork; hide; ci origin main; git remote add -f up ../fork", narrow},
+		"submodule":               {"hide; add app lib; clone", submodule},
+		"nested submodule":        {"hide; add middle lib; add app lib; clone; git submodule -q update --init", "clone/libs/lib/libs/lib: the submodule"},
+		"shallow submodule":       {"hide; add app lib; clone --depth 1 --recurse-submodules --shallow-submodules", "git -C clone/.git/modules/libs/lib fetch --unshallow"},
+		"shallow, nested, quoted": {`hide; add middle "it's \$a"; add app lib; clone --depth 1 --recurse-submodules --shallow-submodules`, "git -C 'clone/"},
+		"relative URL":            {"hide; clone --single-branch; git remote set-url origin ../repo", single},
+		"quoted path and CRLF":    {`hide; add app 'a "b"; #c'; clone; printf '\r\n' >>.gitmodules`, submodule},
+		"update = none":           {"hide; add app lib; clone; git config submodule.libs/lib.update none", submodule},
+		"index version 4":         {"hide; add app lib; clone; git update-index --index-version 4", "libs/lib: the submodule"},
+		"index version 3":         {"hide; add app lib; clone; git update-index --skip-worktree libs/a", "libs/lib: the submodule"},
+		"split index":             {"hide; add app lib; clone; git update-index --split-index", "libs/lib: the submodule"},
+		"SHA-256":                 {"rm -rf repo/.git; export GIT_DEFAULT_HASH=sha256; (cd repo; git init -q -b main; commit); hide; add app lib; clone", "libs/lib: the submodule"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			scan := scanClone(t, c.script)
@@ -168,7 +172,7 @@ func TestIncompleteClones(t *testing.T) {
 				t.Fatalf("got %+v, want exit code 1 and %q", got, c.reason)
 			}
 			for _, command := range remedy.FindAllStringSubmatch(got.Stderr, -1) {
-				shell(t, "clone", command[1])
+				shell(t, ".", command[1])
 			}
 			if got := scan("--strict clone"); got.Code != 5 || !strings.Contains(got.Stderr, "skipped: 0") {
 				t.Errorf("after the remedy: got %+v, want the key and nothing skipped", got)
@@ -188,7 +192,7 @@ func TestGapsWithoutCommandForTheClone(t *testing.T) {
 		"only .git":           {"add app lib; clone", "clone/.git", "is not checked out"},
 		"deinitialized":       {"add app lib; clone --recurse-submodules; git submodule -q deinit --all", "clone", "is not checked out"},
 		"submodule's history": {"add app lib; clone; git submodule -q update --init --single-branch", "clone", "modules/libs/lib: the clone has only some branches"},
-		"archived clone":      {"clone --single-branch; tar cf ../c.tar .", "c.tar", "only some branches"},
+		"archived clone":      {"clone --single-branch; tar cf ../c.tar .", "c.tar", "only some branches of origin; unpack"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			scan := scanClone(t, c.script)

@@ -24,6 +24,7 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/scan"
+	"github.com/chancery-project/chancery/cmd/internal/scan/gitrepo"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -106,6 +107,9 @@ func (r *reader) scan(src source, in io.Reader) error {
 				r.skipHistory(src.repository.dir, submodulesUnknown)
 			}
 			return nil
+		}
+		if src.repository != nil && f.Kind == scan.Unopened {
+			f.Problem = userinput.Redact(gitrepo.InRepository(src.repository.dir, f.Problem))
 		}
 		f.File = userinput.Redact(f.File)
 		f.History = f.History || src.gitObjects

@@ -2,7 +2,7 @@
 // would obey the repository's configuration, nor contacts a remote.
 //
 // The files are hostile. Only regular files are read, up to a limit, and no reason quotes more of them than
-// a remote's name that is safe in a command.
+// a remote's name that is safe in a command, and the repository's quoted path.
 package gitrepo
 
 import (
