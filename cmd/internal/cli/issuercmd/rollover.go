@@ -27,7 +27,10 @@ func newCmdIssuerCrossSign() *cmdutil.Command {
 			to both roots. Verifiers that trust only the signing root (--by) also enforce its name
 			constraints, purposes and expiry, so the command warns if that root is stricter. If NAME
 			has an intermediate CA, the signing root needs a path length of at least 2. To undo the
-			cross-signing, revoke the cross-certificate.`,
+			cross-signing, revoke the cross-certificate.
+
+			First add the signing root to servers that require client certificates. Some clients, such
+			as PostgreSQL's JDBC driver, send no certificate unless the server lists that root.`,
 		Examples: []string{"chancery issuer cross-sign corp-root --by corp-root2"},
 		Flags:    rolloverFlags(cmdutil.String("by", "sign the cross-certificate with `ISSUER`, another root CA")),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
