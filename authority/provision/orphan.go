@@ -136,7 +136,8 @@ func (w knownPairs) classifyKnown(out Orphan, i *lifecycle.Instance, o hsm.Objec
 	case w.isInherited(i, o):
 		return out, &Needed{fmt.Sprintf("it is the key pair of %s version %d on %s, which this node takes over", i.Key, i.Version, out.Node)}
 	case n == nil || n.Status == lifecycle.Removed:
-		out.Why = fmt.Sprintf("it belonged to the node %s, which was removed", out.Node)
+		// A current node may have the same name, as after a restore.
+		out.Why = fmt.Sprintf("it belonged to an earlier node %s, which was removed", out.Node)
 	default:
 		return out, &Needed{fmt.Sprintf("it is the key pair of %s version %d on %s; chancery key destroy %s erases a version everywhere", i.Key, i.Version, out.Node, i.Key)}
 	}

@@ -141,7 +141,7 @@ func TestOrphansOfThePast(t *testing.T) {
 	for _, s := range []lifecycle.NodeStatus{lifecycle.Quarantined, lifecycle.Removed} {
 		f.Must(t, &command.SetNodeStatus{ID: f.nodes[1], Status: s})
 	}
-	if orphan, err := f.r.owners(f.View()).classify(pair); err != nil || orphan.Node != "node2" || !strings.Contains(orphan.Why, "removed") {
+	if orphan, err := f.r.owners(f.View()).classify(pair); err != nil || orphan.Node != "node2" || !strings.Contains(orphan.Why, "an earlier node node2, which was removed") {
 		t.Errorf("a pair of a removed node: %+v, %v", orphan, err)
 	}
 }
