@@ -404,6 +404,9 @@ func refuseDraft(issuer string, err error) error {
 	if _, ok := errors.AsType[*pki.InvalidNameError](err); ok {
 		hint = "" // no profile allows it
 	}
+	if e, ok := errors.AsType[*pki.ProfileError](err); ok {
+		hint = "chancery profile show " + e.Profile
+	}
 	if e, ok := errors.AsType[*pki.KeyTypeError](err); ok {
 		hint = fmt.Sprintf("get a certificate for a new key with chancery cert renew FILE --new-key --key-type TYPE, or use a profile whose keys include %s; "+
 			"to edit this profile, save the output of chancery profile show %s -o toml, then run chancery profile set %[2]s --file FILE", e.KeyType, e.Profile)

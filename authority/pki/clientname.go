@@ -10,7 +10,7 @@ import (
 func (p *Profile) AllowsClient(r Requester, cn string, n Names) error {
 	forClients := len(p.Terms.ExtendedUsage) == 0 || slices.Contains(p.Terms.ExtendedUsage, "clientAuth")
 	if !forClients || p.ForSSH() || p.Terms.CA != nil {
-		return fmt.Errorf("%w: profile %s does not issue client certificates", ErrOrder, p.Name)
+		return p.refusef("profile %s does not issue client certificates", p.Name)
 	}
 	if err := p.Allows(r, n); err != nil {
 		return err

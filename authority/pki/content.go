@@ -125,7 +125,7 @@ func (o *Order) addPolicies(t *x509.Certificate) error {
 		}
 	}
 	if missing := without(o.Request.required.policies, policies); len(missing) > 0 {
-		return fmt.Errorf("%w: profile %s does not allow %s the policy %s: add it to policies in the requester's rule", ErrOrder, o.Profile.Name, o.Requester.Name, missing[0])
+		return o.Profile.refusef("profile %s does not allow %s the policy %s: add it to policies in the requester's rule", o.Profile.Name, o.Requester.Name, missing[0])
 	}
 	for _, text := range policies {
 		oid, err := parsePolicy(text)

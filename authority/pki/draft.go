@@ -135,8 +135,8 @@ func (ca *CA) identity(o Order) (Subject, Names, error) {
 		return nil, names, err
 	}
 	if names.Empty() && needsNames {
-		return nil, names, fmt.Errorf("%w: profile %s needs at least one name, and the common name %.80q is neither a host name nor an IP address%s: give --dns, --ip, --uri or --email",
-			ErrOrder, o.Profile.Name, o.Request.CommonName, whyNoHost(o.Request.CommonName))
+		return nil, names, o.Profile.refusef("profile %s needs at least one name, and the common name %.80q is neither a host name nor an IP address%s: give --dns, --ip, --uri or --email",
+			o.Profile.Name, o.Request.CommonName, whyNoHost(o.Request.CommonName))
 	}
 	if err := o.Profile.allowBeyond(fixedNames, o.Requester, names); err != nil {
 		return nil, names, err
@@ -206,6 +206,20 @@ func (p *Profile) keyTypeError(keyType string) error {
 	return &KeyTypeError{Profile: p.Name, KeyType: keyType, Allowed: p.Terms.Keys}
 }
 
+// ProfileError reports that a profile's settings do not allow a request. It wraps ErrOrder.
+type ProfileError struct {
+	Profile string
+	Cause   string
+}
+
+func (e *ProfileError) Error() string { return fmt.Sprintf("%v: %s", ErrOrder, e.Cause) }
+
+func (e *ProfileError) Unwrap() error { return ErrOrder }
+
+func (p *Profile) refusef(format string, args ...any) error {
+	return &ProfileError{Profile: p.Name, Cause: fmt.Sprintf(format, args...)}
+}
+
 // KeyTypeError reports that a profile does not allow the requested key's type. It wraps ErrOrder.
 type KeyTypeError struct {
 	Profile string
@@ -250,7 +264,7 @@ func (ca *CA) setValidity(t *x509.Certificate, o Order) error {
 	p := &o.Profile.Terms
 	ttl := cmp.Or(o.TTL, p.DefaultValidity)
 	if ttl < lifecycle.Minute || ttl > p.MaxValidity {
-		return fmt.Errorf("%w: a lifetime of %s: profile %s allows %s to %s", ErrOrder, ttl, o.Profile.Name, lifecycle.Milliseconds(lifecycle.Minute), p.MaxValidity)
+		return o.Profile.refusef("a lifetime of %s: profile %s allows %s to %s", ttl, o.Profile.Name, lifecycle.Milliseconds(lifecycle.Minute), p.MaxValidity)
 	}
 	t.NotBefore = seconds(o.Now.Add(-p.Backdate))
 	t.NotAfter = seconds(o.Now.Add(ttl))

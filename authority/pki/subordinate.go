@@ -127,14 +127,14 @@ func (o *Order) checkCARequest() error {
 	want, profile := o.Request.BasicConstraints, o.Profile.Terms.CA
 	switch {
 	case profile != nil && !o.AllowCA:
-		return fmt.Errorf("%w: profile %s issues CA certificates, which this requester may not have", ErrOrder, o.Profile.Name)
+		return o.Profile.refusef("profile %s issues CA certificates, which this requester may not have", o.Profile.Name)
 	case want == nil:
 	case profile == nil && want.IsCA:
-		return fmt.Errorf("%w: the CSR requests a CA certificate (CA:TRUE), but profile %s issues end-entity certificates: choose a profile with a [ca] table, or remove CA:TRUE from the CSR", ErrOrder, o.Profile.Name)
+		return o.Profile.refusef("the CSR requests a CA certificate (CA:TRUE), but profile %s issues end-entity certificates: choose a profile with a [ca] table, or remove CA:TRUE from the CSR", o.Profile.Name)
 	case profile != nil && !want.IsCA:
-		return fmt.Errorf("%w: the CSR has CA:FALSE, but profile %s issues CA certificates: choose another profile, or put CA:TRUE in the CSR", ErrOrder, o.Profile.Name)
+		return o.Profile.refusef("the CSR has CA:FALSE, but profile %s issues CA certificates: choose another profile, or put CA:TRUE in the CSR", o.Profile.Name)
 	case profile != nil && want.PathLen > profile.PathLen:
-		return fmt.Errorf("%w: the CSR requests path length %d, but profile %s allows at most %d", ErrOrder, want.PathLen, o.Profile.Name, profile.PathLen)
+		return o.Profile.refusef("the CSR requests path length %d, but profile %s allows at most %d", want.PathLen, o.Profile.Name, profile.PathLen)
 	}
 	return nil
 }
