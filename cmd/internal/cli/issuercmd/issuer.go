@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
@@ -170,7 +171,7 @@ func showIssuer(s *cmdutil.Session) error {
 	for _, i := range is.Instances {
 		text := "no CA certificate yet"
 		if i.Subject != "" {
-			text = fmt.Sprintf("%s until %s, %d issued, %d on CRL %d", i.Subject, output.Time(i.NotAfter), i.Issued, i.OnCRL, i.CRLNumber)
+			text = fmt.Sprintf("%s until %s, %d issued, %d on CRL %d", instanceSubject(s, i), output.Time(i.NotAfter), i.Issued, i.OnCRL, i.CRLNumber)
 		}
 		if i.ChainNotAfter != 0 && i.ChainNotAfter < i.NotAfter {
 			text += ", but its chain expires at " + output.Time(i.ChainNotAfter)
@@ -194,6 +195,19 @@ func showIssuer(s *cmdutil.Session) error {
 		v.AddField("extended usage", strings.Join(is.Terms.ExtendedUsage, ", "))
 	}
 	return s.Print(v)
+}
+
+// instanceSubject returns the whole subject of a key pair's CA certificate. Programs get only the common
+// name, as in the API.
+func instanceSubject(s *cmdutil.Session, i wire.IssuerInstance) string {
+	if !s.IsText() {
+		return i.Subject
+	}
+	certs, err := userinput.Certificates("the response", []byte(i.PEM))
+	if err != nil {
+		return i.Subject
+	}
+	return pki.FormatSubject(certs[0].RawSubject)
 }
 
 // addConstraints describes the name constraints in an issuer's settings, and those of its CA
