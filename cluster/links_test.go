@@ -122,7 +122,7 @@ func TestRelaySharesRequests(t *testing.T) {
 		var surveys sync.WaitGroup
 		for range 2 * maxOpen {
 			surveys.Go(func() {
-				resp, err := relay.node.Load().HandleConfirm(t.Context(), asker.id, ConfirmReq{Leader: asker.id, Relay: []lifecycle.NodeID{target.id}})
+				resp, err := relay.node.Load().HandleConfirm(t.Context(), asker.id, ConfirmReq{Leader: asker.id, Relay: &[]lifecycle.NodeID{target.id}})
 				if err != nil || resp.Term != 0 || len(resp.Relayed) != 1 {
 					t.Errorf("got term %d and %d reports: %v", resp.Term, len(resp.Relayed), err)
 				}

@@ -32,8 +32,8 @@ type ConfirmReq struct {
 	SignAsVoter *VoterSignatureReq `json:"sign_as_voter,omitempty"` // likewise
 
 	// From Format 9 on, and only with Term 0.
-	Network bool               `json:"network,omitempty"` // requests Report.Network
-	Relay   []lifecycle.NodeID `json:"relay,omitempty"`   // requests the reports of these nodes
+	Network bool                `json:"network,omitempty"` // requests Report.Network
+	Relay   *[]lifecycle.NodeID `json:"relay,omitempty"`   // requests the reports of these nodes; a pointer, so that ConfirmReq is comparable
 	// Leaderless is set if the sender has finished starting and has no leader. The receiver then checks its link to the sender.
 	Leaderless bool `json:"leaderless,omitempty"`
 }

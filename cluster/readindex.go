@@ -264,7 +264,9 @@ func (n *Node) HandleConfirm(ctx context.Context, from lifecycle.NodeID, req Con
 		if req.Network {
 			resp.Report.Network = n.networkReport()
 		}
-		resp.Relayed = n.relayReports(ctx, req.Relay)
+		if req.Relay != nil {
+			resp.Relayed = n.relayReports(ctx, *req.Relay)
+		}
 		return resp, nil
 	}
 	term, quiet := n.confirmTerm()

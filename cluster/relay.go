@@ -52,7 +52,7 @@ func (n *Node) askRelays(ctx context.Context, relays, missing []lifecycle.NodeID
 	)
 	for _, relay := range relays {
 		asked.Go(func() {
-			resp, err := n.askPeer(ctx, relay, ConfirmReq{Relay: missing})
+			resp, err := n.askPeer(ctx, relay, ConfirmReq{Relay: &missing})
 			if err != nil {
 				return
 			}

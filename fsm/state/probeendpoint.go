@@ -48,8 +48,10 @@ type EndpointState struct {
 	TestedAt lifecycle.Instant // 0 unless it is tested
 }
 
-// AddEndpoints sets the Endpoints of machines, which are from the result of Verifiers for the same revocation.
-func (v *View) AddEndpoints(r Revoked, machines []Verifier, now lifecycle.Instant) {
+// EndpointStates returns the endpoints of each of machines, which are from the result of Verifiers for the
+// same revocation.
+func (v *View) EndpointStates(r Revoked, machines []Verifier, now lifecycle.Instant) [][]EndpointState {
+	endpoints := make([][]EndpointState, len(machines))
 	check := v.newReportCheck(r, now)
 	for n, m := range machines {
 		row := v.Confirmation(m.Consumer.Name, m.Key, m.Instance)
@@ -62,7 +64,8 @@ func (v *View) AddEndpoints(r Revoked, machines []Verifier, now lifecycle.Instan
 		}
 		for _, e := range row.Reported().Endpoints {
 			result := check.leastSafe(row, kids, func(k *verifier.Revocation) verifier.Result { return k.StateOfEndpoint(row, &e, now) })
-			machines[n].Endpoints = append(machines[n].Endpoints, EndpointState{e.Target, result.State, result.Detail, result.TestedAt})
+			endpoints[n] = append(endpoints[n], EndpointState{e.Target, result.State, result.Detail, result.TestedAt})
 		}
 	}
+	return endpoints
 }

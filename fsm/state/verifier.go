@@ -27,9 +27,8 @@ type Verifier struct {
 	Detail   string            // why it is not tested
 	TestedAt lifecycle.Instant // of the oldest rejection on which the state tested rests; 0 if unknown
 
-	Unrepeated    bool            // it was tested, but its probe no longer has a certificate to repeat that
-	NeverAccepted bool            // it rejected a later revocation, but was never seen to accept that certificate
-	Endpoints     []EndpointState // see View.AddEndpoints
+	Unrepeated    bool // it was tested, but its probe no longer has a certificate to repeat that
+	NeverAccepted bool // it rejected a later revocation, but was never seen to accept that certificate
 
 	Untestable string // why its probe has given up; "" if it has not
 }

@@ -14,9 +14,13 @@ func probedEndpoints(r lifecycle.VerifierReport) (out []wire.ProbedEndpoint) {
 	return out
 }
 
-func verifierEndpoints(m state.Verifier) (out []wire.VerifierEndpoint) {
-	for _, e := range m.Endpoints {
+func verifierEndpoints(endpoints []state.EndpointState) *[]wire.VerifierEndpoint {
+	if len(endpoints) == 0 {
+		return nil
+	}
+	var out []wire.VerifierEndpoint
+	for _, e := range endpoints {
 		out = append(out, wire.VerifierEndpoint{Target: e.Target, State: e.State, Detail: e.Detail, TestedAt: wire.Time(e.TestedAt)})
 	}
-	return out
+	return &out
 }

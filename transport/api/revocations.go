@@ -200,8 +200,8 @@ func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial
 	})
 	readsConsumers, visible := c.readsConsumers(), map[*lifecycle.Consumer]bool{}
 	machines = machines[:min(len(machines), limit)]
-	c.snap.AddEndpoints(r.Revoked, machines, c.now())
-	for _, m := range machines {
+	endpoints := c.snap.EndpointStates(r.Revoked, machines, c.now())
+	for n, m := range machines {
 		if _, known := visible[m.Consumer]; !known {
 			visible[m.Consumer] = c.seesConsumer(m.Consumer)
 		}
@@ -210,7 +210,7 @@ func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial
 			item.Consumer, item.At, item.Key = m.Consumer.Name, wire.Time(m.At), string(m.Key)
 			item.TestedAt = wire.Time(m.TestedAt)
 			if readsConsumers || m.Consumer.Name == c.caller.Principal {
-				item.Instance, item.Detail, item.Endpoints = m.Instance, m.Detail, verifierEndpoints(m)
+				item.Instance, item.Detail, item.Endpoints = m.Instance, m.Detail, verifierEndpoints(endpoints[n])
 			}
 		}
 		w.Verifiers = append(w.Verifiers, item)

@@ -88,8 +88,16 @@ type Verifier struct {
 	TestedAt Time                    `json:"tested_at,omitzero"` // when its service rejected the sample
 
 	// Endpoints has each address or command that it probes. State is the least safe of theirs. Older agents
-	// report none.
-	Endpoints []VerifierEndpoint `json:"endpoints,omitempty"`
+	// report none. It is a pointer so that programs can compare a Verifier; read it with EndpointList.
+	Endpoints *[]VerifierEndpoint `json:"endpoints,omitempty"`
+}
+
+// EndpointList returns the value of Endpoints, or nil if there are none.
+func (v Verifier) EndpointList() []VerifierEndpoint {
+	if v.Endpoints == nil {
+		return nil
+	}
+	return *v.Endpoints
 }
 
 // VerifierEndpoint is the state of one probed address or command with respect to a revocation.

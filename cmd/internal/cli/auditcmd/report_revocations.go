@@ -152,14 +152,14 @@ func verifierTable(items []wire.KeyRevocation, terminal bool) output.View {
 			if m.Detail == "" && m.TestedAt != 0 {
 				m.Detail = testText(m)
 			}
-			listsEndpoints := terminal && len(m.Endpoints) > 1
+			listsEndpoints := terminal && len(m.EndpointList()) > 1
 			if listsEndpoints && repeatsEndpoint(m) {
-				m.Detail = fmt.Sprintf("the least safe of its %d endpoints", len(m.Endpoints))
+				m.Detail = fmt.Sprintf("the least safe of its %d endpoints", len(m.EndpointList()))
 			}
 			v.AddRow(r.Key, r.Key, versionsText(&r), m.Consumer, output.OrDash(m.Instance), string(m.State), output.Time(m.At), m.Detail, output.Time(m.TestedAt),
-				endpointsText(m.Endpoints))
+				endpointsText(m.EndpointList()))
 			if listsEndpoints {
-				for _, e := range m.Endpoints {
+				for _, e := range m.EndpointList() {
 					detail := e.Target + ": " + cmp.Or(e.Detail, "passed its test at "+output.Time(e.TestedAt))
 					v.Rows = append(v.Rows, []string{"", "", "", "endpoint", string(e.State), "", detail, output.Time(e.TestedAt), ""})
 				}
@@ -174,18 +174,18 @@ func verifierTable(items []wire.KeyRevocation, terminal bool) output.View {
 
 // repeatsEndpoint reports whether a machine's detail is that of one of its endpoints.
 func repeatsEndpoint(m wire.Verifier) bool {
-	return slices.ContainsFunc(m.Endpoints, func(e wire.VerifierEndpoint) bool { return m.Detail == e.Target+": "+e.Detail })
+	return slices.ContainsFunc(m.EndpointList(), func(e wire.VerifierEndpoint) bool { return m.Detail == e.Target+": "+e.Detail })
 }
 
 // testText describes a machine that is tested.
 func testText(m wire.Verifier) string {
-	switch len(m.Endpoints) {
+	switch len(m.EndpointList()) {
 	case 0:
 		return "it rejected a sample at " + output.Time(m.TestedAt)
 	case 1:
-		return m.Endpoints[0].Target + " passed its test at " + output.Time(m.TestedAt)
+		return m.EndpointList()[0].Target + " passed its test at " + output.Time(m.TestedAt)
 	}
-	return fmt.Sprintf("all %d endpoints passed their test, the first at %s", len(m.Endpoints), output.Time(m.TestedAt))
+	return fmt.Sprintf("all %d endpoints passed their test, the first at %s", len(m.EndpointList()), output.Time(m.TestedAt))
 }
 
 func endpointsText(endpoints []wire.VerifierEndpoint) string {

@@ -22,7 +22,7 @@ func TestRevocationReportDoesNotSayNoneAboutCertificates(t *testing.T) {
 
 func TestTerminalDescribesEachEndpointOnce(t *testing.T) {
 	machine := wire.Verifier{Consumer: "edge", Instance: "web-1", State: "trusts", Detail: "tls://b: accepted",
-		Endpoints: []wire.VerifierEndpoint{{Target: "tls://a", State: "loaded", Detail: "waiting"}, {Target: "tls://b", State: "trusts", Detail: "accepted"}}}
+		Endpoints: &[]wire.VerifierEndpoint{{Target: "tls://a", State: "loaded", Detail: "waiting"}, {Target: "tls://b", State: "trusts", Detail: "accepted"}}}
 	node := clitest.Pages([]wire.KeyRevocation{{Key: "ci", Verifiers: []wire.Verifier{machine}}})
 	for format, labels := range map[string]int{"text": 2, "table": 0} {
 		got := clitest.Run(t, node, "report revocations --verifiers -o "+format).Stdout

@@ -87,8 +87,8 @@ func (w *world) checkTested(c *credential, m wire.Verifier) {
 	}
 	for _, l := range w.listeners {
 		at := m.TestedAt.Time()
-		if n := slices.IndexFunc(m.Endpoints, func(e wire.VerifierEndpoint) bool { return e.Target == l.url }); n >= 0 {
-			at = m.Endpoints[n].TestedAt.Time()
+		if n := slices.IndexFunc(m.EndpointList(), func(e wire.VerifierEndpoint) bool { return e.Target == l.url }); n >= 0 {
+			at = m.EndpointList()[n].TestedAt.Time()
 		} else if w.format >= endpointsFormat {
 			w.broken("tested-target", "%s is tested, but the report does not name %s", c.name, l.url)
 		}
