@@ -2,7 +2,10 @@ package fileformat
 
 import (
 	"bytes"
+	"slices"
 	"unicode/utf8"
+
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 const (
@@ -22,6 +25,10 @@ func (f File) IsKeystore() bool { return f.keystore }
 func (f File) isKeystore(head []byte) bool {
 	if bytes.HasPrefix(head, []byte(magicJKS)) || bytes.HasPrefix(head, []byte(magicJCEKS)) || beginsPKCS12(head) {
 		return true
+	}
+	blocks, _ := userinput.Blocks(f.Name, head) // nil after an error
+	if slices.ContainsFunc(blocks, func(b userinput.Block) bool { return beginsPKCS12(b.DER) }) {
+		return true // in base64, as Azure Key Vault and CI secrets store it
 	}
 	implied := Implied(f.Name)
 	namedLikeKeystore := implied == PKCS12 || implied == JKS || implied == BKS

@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/pem"
 	"os"
 	"path/filepath"
@@ -77,6 +78,8 @@ func TestProtectKeysDecidesByContent(t *testing.T) {
 		{"keystore.p12", keystore, true},
 		{"keystore.jks", keystore, true},
 		{"keystore.crt", keystore, true},
+		{"base64.pfx", base64.StdEncoding.EncodeToString([]byte(keystore)), true},
+		{"armored.pem", string(pem.EncodeToMemory(&pem.Block{Type: "PKCS12", Bytes: []byte(keystore)})), true},
 		{"cut-off", keystore[:100], true},
 		{"ber", "\x30\x80\x02\x01\x03\x30\x80\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01", true},
 		{"store.bks", "\x00\x00\x00\x02\x00\x00\x00\x14\xff", true},
