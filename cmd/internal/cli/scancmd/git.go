@@ -72,11 +72,6 @@ func (r *reader) enterRepository(dir string) *repository {
 	return &repository{dir: dir, hasIndex: gitrepo.HasIndex(dir)}
 }
 
-const (
-	submoduleNotCheckedOut = "the submodule is not checked out; run git submodule update --init --recursive --checkout, and scan again"
-	submodulesUnknown      = "the repository refers to submodules, but has no full checkout; scan a clone from git clone --recurse-submodules"
-)
-
 // listSubmodules lists the missing submodules of the checkout that has this .git entry.
 func (r *reader) listSubmodules(dotGit string) {
 	dotGit = filepath.Clean(dotGit)
@@ -88,7 +83,7 @@ func (r *reader) listSubmodules(dotGit string) {
 	for _, path := range gitrepo.Submodules(checkout, dir) {
 		path = filepath.Join(checkout, path)
 		if _, err := os.Lstat(filepath.Join(path, ".git")); err != nil {
-			r.skipHistory(path, gitrepo.InRepository(checkout, submoduleNotCheckedOut))
+			r.skipHistory(path, gitrepo.InRepository(checkout, gitrepo.SubmoduleNotCheckedOut))
 		}
 	}
 }

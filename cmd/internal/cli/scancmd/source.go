@@ -104,7 +104,7 @@ func (r *reader) scan(src source, in io.Reader) error {
 	return r.scanner.Scan(r.session.Ctx, in, func(f scan.Find) error {
 		if f.Kind == scan.Submodule {
 			if src.repository != nil && !src.repository.hasIndex {
-				r.skipHistory(src.repository.dir, submodulesUnknown)
+				r.skipHistory(src.repository.dir, gitrepo.SubmodulesUnknown)
 			}
 			return nil
 		}

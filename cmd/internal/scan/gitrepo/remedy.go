@@ -11,6 +11,12 @@ import (
 // repositoryCommand matches the git commands in a reason that act on an existing repository.
 var repositoryCommand = regexp.MustCompile(`\bgit (?:config|fetch|log|remote|repack|submodule) `)
 
+// These are the reasons for which a submodule is skipped.
+const (
+	SubmoduleNotCheckedOut = "the submodule is not checked out; run git submodule update --init --recursive --checkout, and scan again"
+	SubmodulesUnknown      = "the repository refers to submodules, but has no full checkout; scan a clone from git clone --recurse-submodules"
+)
+
 // InRepository makes the git commands in a reason act on the repository in dir, which is a checkout or a
 // git directory. It uses -C, because --git-dir would turn off git's check of the repository's owner.
 func InRepository(dir, reason string) string {
