@@ -264,7 +264,7 @@ func (ca *CA) setValidity(t *x509.Certificate, o Order) error {
 	p := &o.Profile.Terms
 	ttl := cmp.Or(o.TTL, p.DefaultValidity)
 	if ttl < lifecycle.Minute || ttl > p.MaxValidity {
-		return o.Profile.refusef("a lifetime of %s: profile %s allows %s to %s", ttl, o.Profile.Name, lifecycle.Milliseconds(lifecycle.Minute), p.MaxValidity)
+		return o.Profile.refusef("a lifetime of %s: profile %s allows %s to %s", ttl, o.Profile.Name, lifecycle.Minute, p.MaxValidity)
 	}
 	t.NotBefore = seconds(o.Now.Add(-p.Backdate))
 	t.NotAfter = seconds(o.Now.Add(ttl))

@@ -119,7 +119,7 @@ func (p *recordProgress) add(records int) {
 func (q *recordQuery) readJournal(read journalFunc, sink recordSink) (*journalStream, error) {
 	j := &journalStream{read: read}
 	last, err := mergeJournals(q.s.Context.Context, []*journalStream{j}, 0, sink.add)
-	if q.s.Context.Err() != nil {
+	if q.s.Err() != nil {
 		return j, errInterrupted
 	}
 	if err := cmp.Or(err, j.err); err != nil {
