@@ -376,7 +376,15 @@ func (c *loadClient) callVault(ctx context.Context, method, path, body string, w
 
 // callEST is callVault for the EST listener.
 func (c *loadClient) callEST(ctx context.Context, method, operation string, want ...int) error {
-	req, err := http.NewRequestWithContext(ctx, method, "https://"+c.target.EST+"/.well-known/est/"+loadLabel+"/"+operation, nil)
+	var body io.Reader
+	if method == http.MethodPost {
+		csr, err := loadCSR()
+		if err != nil {
+			return err
+		}
+		body = bytes.NewReader(csr)
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "https://"+c.target.EST+"/.well-known/est/"+loadLabel+"/"+operation, body)
 	if err != nil {
 		return err
 	}
@@ -384,6 +392,15 @@ func (c *loadClient) callEST(ctx context.Context, method, operation string, want
 	req.SetBasicAuth("", "wrong")
 	return c.expectStatus(req, want)
 }
+
+// loadCSR is well-formed, because a node refuses any other body before it checks the credential.
+var loadCSR = sync.OnceValues(func() ([]byte, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	return x509.CreateCertificateRequest(rand.Reader, new(x509.CertificateRequest), key)
+})
 
 // renewUnknown presents a self-signed certificate to the EST listener. Its serial number has the
 // cluster's format, so that the node looks it up.
