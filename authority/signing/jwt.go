@@ -38,25 +38,50 @@ type Token struct {
 // A key with a certificate also gets x5t and x5t#S256.
 // typ "" means the policy's first. ttl 0 means as in the claims, or else five minutes.
 func (s *Signer) SignJWT(ctx context.Context, req Request, claims []byte, typ string, ttl lifecycle.Milliseconds) (*Token, error) {
-	j, err := s.admit(req)
+	j, typ, err := s.admitJWT(req, typ)
 	if err != nil {
-		return nil, err
-	}
-	if !j.right.Key.Purpose.SignsTokens() {
-		return nil, authority.Refuse(state.WrongPurpose, "chancery sign "+req.Key, "%s is a key of purpose %s: it signs no tokens", req.Key, j.right.Key.Purpose)
-	}
-	if typ, err = chooseType(j.right.Key, typ); err != nil {
 		return nil, err
 	}
 	set, err := parseClaims(claims)
 	if err != nil {
 		return nil, err
 	}
-	return s.signClaims(ctx, j, set, typ, ttl)
+	return s.signClaims(ctx, j, claimSet{values: set}, typ, ttl)
+}
+
+// SignJWTPayload is SignJWT for claims in unpadded base64url, which it signs unchanged. It refuses
+// a payload that lacks a claim that SignJWT would add.
+func (s *Signer) SignJWTPayload(ctx context.Context, req Request, payload, typ string) (*Token, error) {
+	j, typ, err := s.admitJWT(req, typ)
+	if err != nil {
+		return nil, err
+	}
+	claims, err := parsePayload(payload)
+	if err != nil {
+		return nil, err
+	}
+	return s.signClaims(ctx, j, claims, typ, 0)
+}
+
+// admitJWT admits a request for a token, and returns the typ of its header.
+func (s *Signer) admitJWT(req Request, typ string) (*job, string, error) {
+	j, err := s.admit(req)
+	if err != nil {
+		return nil, "", err
+	}
+	if !j.right.Key.Purpose.SignsTokens() {
+		return nil, "", authority.Refuse(state.WrongPurpose, "chancery sign "+req.Key, "%s is a key of purpose %s: it signs no tokens", req.Key, j.right.Key.Purpose)
+	}
+	typ, err = chooseType(j.right.Key, typ)
+	return j, typ, err
 }
 
 // signClaims checks and completes the claims of an admitted request, and signs them.
-func (s *Signer) signClaims(ctx context.Context, j *job, set map[string]any, typ string, ttl lifecycle.Milliseconds) (*Token, error) {
+func (s *Signer) signClaims(ctx context.Context, j *job, claims claimSet, typ string, ttl lifecycle.Milliseconds) (*Token, error) {
+	if err := claims.checkNames(); err != nil {
+		return nil, err
+	}
+	set := claims.values
 	expires, err := completeClaims(j.right.Key, set, s.Clock().Unix(), ttl)
 	if err != nil {
 		return nil, err
@@ -64,8 +89,12 @@ func (s *Signer) signClaims(ctx context.Context, j *job, set map[string]any, typ
 	if err := s.checkClock(j.Request); err != nil {
 		return nil, err
 	}
+	payload, err := claims.encode(j.right.Key)
+	if err != nil {
+		return nil, err
+	}
 	kid := j.right.Version.VerifierKID(j.right.Instance.KID)
-	signing, err := signingInput(j, kid, typ, set)
+	signing, err := signingInput(j, kid, typ, payload)
 	if err != nil {
 		return nil, err
 	}
@@ -261,7 +290,7 @@ func claimTime(set map[string]any, name string, missing int64) (float64, error) 
 }
 
 // signingInput returns header and claims, each in base64url, with a dot between them.
-func signingInput(j *job, kid, typ string, set map[string]any) ([]byte, error) {
+func signingInput(j *job, kid, typ string, payload []byte) ([]byte, error) {
 	header, err := json.Marshal(struct {
 		Alg string `json:"alg"`
 		KID string `json:"kid"`
@@ -271,13 +300,7 @@ func signingInput(j *job, kid, typ string, set map[string]any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode the token header: %w", err)
 	}
-	var body bytes.Buffer
-	enc := json.NewEncoder(&body)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(set); err != nil {
-		return nil, fmt.Errorf("encode the claims: %w", err)
-	}
 	b := base64.RawURLEncoding.AppendEncode(nil, header)
 	b = append(b, '.')
-	return base64.RawURLEncoding.AppendEncode(b, bytes.TrimRight(body.Bytes(), "\n")), nil
+	return base64.RawURLEncoding.AppendEncode(b, payload), nil
 }

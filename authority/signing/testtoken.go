@@ -134,7 +134,7 @@ func (s *Signer) testToken(ctx context.Context, j *job) (TestToken, error) {
 	if err != nil {
 		return TestToken{}, err
 	}
-	signed, err := s.signClaims(ctx, j, claims, typ, ttl)
+	signed, err := s.signClaims(ctx, j, claimSet{values: claims}, typ, ttl)
 	if err != nil {
 		return TestToken{}, err
 	}

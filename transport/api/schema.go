@@ -183,7 +183,7 @@ func (d *describer) demands(t reflect.Type, name string) bool {
 // optional are fields of requests that have a default although their tag has no omitempty.
 // The tag cannot change: a repeated request is recognized by the digest of its decoded form,
 // on nodes of all versions.
-var optional = map[string]bool{"CreateKey.alg": true, "AddPrincipal.roles": true}
+var optional = map[string]bool{"CreateKey.alg": true, "AddPrincipal.roles": true, "JWTRequest.claims": true}
 
 func schemaName(t reflect.Type) string {
 	name, rest, generic := strings.Cut(t.Name(), "[")

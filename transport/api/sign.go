@@ -231,14 +231,17 @@ func (c *call) signToken(in *wire.JWTRequest) (any, error) {
 	if c.Signer == nil {
 		return nil, wire.Errorf(wire.NotAvailable, "this node does not sign").WithHint("try another node")
 	}
-	if len(in.Claims) == 0 {
-		return nil, wire.Errorf(wire.Invalid, "claims are missing").WithHint(`send {"claims":{"sub":"build-7"}}`)
-	}
-	if in.TTL < 0 {
-		return nil, wire.Errorf(wire.Invalid, "ttl must not be negative")
+	if err := checkJWTRequest(in); err != nil {
+		return nil, err
 	}
 	c.signsWith.key = lifecycle.KeyID(c.name())
-	t, err := c.Signer.SignJWT(c.r.Context(), c.signRequest(), in.Claims, in.Type, in.TTL)
+	var t *signing.Token
+	var err error
+	if in.Payload != "" {
+		t, err = c.Signer.SignJWTPayload(c.r.Context(), c.signRequest(), in.Payload, in.Type)
+	} else {
+		t, err = c.Signer.SignJWT(c.r.Context(), c.signRequest(), in.Claims, in.Type, in.TTL)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -248,6 +251,24 @@ func (c *call) signToken(in *wire.JWTRequest) (any, error) {
 	c.recorded = t.RecordIndex
 	return wire.JWT{Token: t.Compact, Key: string(t.Key), Version: t.Version, KID: t.HeaderKID, Node: c.Node, Alg: t.Alg, Type: t.Type,
 		ExpiresAt: wire.Time(t.ExpiresAt), Strict: t.RecordIndex != 0, RecordIndex: t.RecordIndex, Position: transport.Position(t.Position), RequestID: c.requestID}, nil
+}
+
+// checkJWTRequest requires either claims or a payload.
+func checkJWTRequest(in *wire.JWTRequest) error {
+	if in.Payload != "" {
+		hasClaims := len(in.Claims) > 0 && string(in.Claims) != "null" // the SDK encodes absent claims as null
+		if hasClaims || in.TTL != 0 {
+			return wire.Errorf(wire.Invalid, "payload cannot be combined with claims or ttl").WithHint("put all claims, including exp, in the payload")
+		}
+		return nil
+	}
+	if len(in.Claims) == 0 {
+		return wire.Errorf(wire.Invalid, "claims are missing").WithHint(`send {"claims":{"sub":"build-7"}}`)
+	}
+	if in.TTL < 0 {
+		return wire.Errorf(wire.Invalid, "ttl must not be negative")
+	}
+	return nil
 }
 
 func (c *call) verify(in *wire.VerifyRequest) (any, error) {

@@ -85,6 +85,11 @@ type JWTRequest struct {
 	Claims json.RawMessage        `json:"claims"`
 	TTL    lifecycle.Milliseconds `json:"ttl,omitempty"` // "5m"; 0 = as in the claims, otherwise the longest that the policy allows
 	Type   string                 `json:"typ,omitempty"` // "" = the first one in the policy
+
+	// Payload is an alternative to Claims for callers that assemble the token themselves: the claims
+	// in unpadded base64url, which are checked like Claims and signed unchanged. They must contain iat,
+	// exp and the policy's iss. If it is set, Claims and TTL must be empty.
+	Payload string `json:"payload,omitempty"`
 }
 
 // JWT is a signed token.
