@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"math/big"
@@ -54,6 +55,7 @@ const (
 	jwsSignature    signatureKind = "JWS"
 	strictSignature signatureKind = "strict signature"
 	jwtSignature    signatureKind = "JWT"
+	jwtPayload      signatureKind = "JWT payload"
 	x509Cert        signatureKind = "certificate"
 	unstoredCert    signatureKind = "unstored certificate"
 	x509Renewal     signatureKind = "renewal"
@@ -241,6 +243,12 @@ func (w *releaseWorld) addSignatureCalls(cred credential) {
 	})
 	w.add(jwtSignature, "tokens", cred, cred, func(n *signingNode) error {
 		_, err := n.signer.SignJWT(n.ctx, request("tokens"), []byte(`{"sub":"a"}`), "", 0)
+		return err
+	})
+	w.add(jwtPayload, "tokens", cred, cred, func(n *signingNode) error {
+		now := n.signer.Clock().Unix()
+		payload := base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, `{"iat":%d,"exp":%d}`, now, now+60))
+		_, err := n.signer.SignJWTPayload(n.ctx, request("tokens"), payload, "")
 		return err
 	})
 	w.add(issuerCSR, "external", cred, cred, func(n *signingNode) error {

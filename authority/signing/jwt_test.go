@@ -78,6 +78,13 @@ func TestJWT(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := f.signer.SignJWT(ctx, f.request("ci-tokens"), []byte(c.claims), c.typ, c.ttl)
 			code(t, err, c.want)
+			if c.ttl == 0 { // a payload has no ttl
+				_, payloadErr := f.signer.SignJWTPayload(ctx, f.request("ci-tokens"), encodePayload(c.claims), c.typ)
+				code(t, payloadErr, c.want)
+				if payloadErr.Error() != err.Error() {
+					t.Errorf("as a payload: got %q, want %q", payloadErr, err)
+				}
+			}
 		})
 	}
 	_, err = f.signer.Sign(ctx, f.request("ci-tokens"), []signing.Input{hello})

@@ -11,6 +11,7 @@ import (
 	"crypto/sha512"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/binary"
 	"encoding/pem"
 	"fmt"
@@ -48,7 +49,8 @@ func newTenant(t *testing.T, name string) *tenant {
 	return &tenant{name: name, clientCert: selfSignedTLS(t), sshKey: newSSHKey(t), leafKey: pkitest.Key(t), vars: map[string]string{"t": name}}
 }
 
-// expand replaces variables. $csr and $sshKey are JSON strings for a new key pair.
+// expand replaces variables. $csr and $sshKey are JSON strings for a new key pair, and $payload is
+// one for the claims of a current JWT with the tenant's iss.
 func (o *tenant) expand(t *testing.T, text string) string {
 	return os.Expand(text, func(name string) string {
 		switch name {
@@ -56,6 +58,10 @@ func (o *tenant) expand(t *testing.T, text string) string {
 			return strconv.Quote(pemText("CERTIFICATE REQUEST", csrOf(t, pkitest.Key(t))))
 		case "sshKey":
 			return strconv.Quote(authorizedKey(newSSHKey(t)))
+		case "payload":
+			now := time.Now().Unix()
+			claims := fmt.Appendf(nil, `{"iss":"https://127.0.0.1/%s","iat":%d,"exp":%d}`, o.name, now, now+300)
+			return strconv.Quote(base64.RawURLEncoding.EncodeToString(claims))
 		}
 		if o.vars[name] == "" {
 			t.Fatalf("tenant %s has no variable $%s", o.name, name)

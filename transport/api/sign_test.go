@@ -2,11 +2,14 @@ package api
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -115,4 +118,28 @@ func TestStoppedAfterRelease(t *testing.T) {
 	if n.signer.Expired.Load() != 1 {
 		t.Errorf("%d expired signatures counted, want 1", n.signer.Expired.Load())
 	}
+}
+
+func TestJWTPayload(t *testing.T) {
+	n := start(t)
+	n.create(wire.CreateKey{Name: "ci-tokens", Purpose: lifecycle.ForToken, Alg: lifecycle.ES256, Owner: "o", BusinessReason: "r"})
+	path, now := wire.Path(wire.PathJWT, "ci-tokens"), n.clock.Now().Unix()
+	payload := base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, `{"sub":"a\u0026b","iat":%d,"exp":%d}`, now, now+60))
+
+	for _, body := range []any{wire.JWTRequest{Payload: payload}, `{"payload":"` + payload + `"}`} {
+		token := get[wire.JWT](t, n.ask("signer", "POST", path, body)).Token
+		if got := strings.Split(token, ".")[1]; got != payload {
+			t.Errorf("the token's payload is %s, want %s", got, payload)
+		}
+		if v := get[wire.Verification](t, n.ask("signer", "POST", wire.Path(wire.PathVerify, "ci-tokens"), wire.VerifyRequest{Token: token})); !v.Valid {
+			t.Errorf("verify = %+v", v)
+		}
+	}
+	refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload, Claims: json.RawMessage(`{}`)}), wire.Invalid)
+	refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload, TTL: lifecycle.Minute}), wire.Invalid)
+	refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload, Type: "other"}), wire.ClaimsRefused)
+	refused(t, n.ask("signer", "POST", path, `{"payload":""}`), wire.Invalid)
+
+	get[wire.Operation](t, n.ask("admin", "POST", wire.Path(wire.PathRevoke, "ci-tokens"), wire.Revoke{Reason: lifecycle.KeyCompromise}))
+	refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload}), wire.KeyRevoked)
 }
