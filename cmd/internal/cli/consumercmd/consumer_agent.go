@@ -78,6 +78,10 @@ func (a *agent) runOnce(ctx context.Context) (*outcome, error) {
 // run returns when ctx ends, or with a usage error that only the cluster's response reveals.
 func (a *agent) run(ctx context.Context) (err error) {
 	ctx, stop := context.WithCancel(ctx)
+	if a.encode != nil {
+		a.reloadInBackground(ctx)
+		defer a.files.wait()
+	}
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
@@ -110,6 +114,15 @@ func (a *agent) run(ctx context.Context) (err error) {
 	return err
 }
 
+// reloadInBackground keeps a slow --exec from delaying the next write of the public keys. A verifier may
+// read that file by itself, and use --exec only to wait for the result. CRLs are not written during a
+// reload, because continuous revocations would then prevent every report.
+func (a *agent) reloadInBackground(ctx context.Context) {
+	a.files.reloadFailed = func(err error) {
+		warn(ctx, a.follower, "cannot update the trust set; will retry", err)
+	}
+}
+
 // usePoll handles the result of a poll of the trust set.
 func (a *agent) usePoll(ctx context.Context, claims *wire.TrustSetClaims, failed error) error {
 	if failed != nil {
@@ -137,9 +150,15 @@ func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) er
 		kids = set.KIDs()
 		text, errEncode = a.encode(ctx, set, claims.JWKS)
 	}
-	var isNew bool
 	err := errors.Join(errEncode, a.files.update(ctx, func(c *contents) {
-		isNew = text != nil && c.trustSet.digest != claims.Digest
+		if c.trustSet.digest != claims.Digest {
+			a.files.announce = nil
+			if text != nil && errEncode == nil {
+				a.files.announce = func() {
+					a.follower.Log.Info("the trust set is in use", "key", a.follower.Key, "digest", claims.Digest, "kids", loggedKIDs(kids))
+				}
+			}
+		}
 		if a.missedPoll || c.trustSet.digest != claims.Digest {
 			c.trustSet.changes++
 		}
@@ -153,9 +172,6 @@ func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) er
 	}))
 	if text != nil || a.encode == nil { // otherwise the last text may have a revoked key
 		err = errors.Join(err, a.files.repair(ctx))
-	}
-	if err == nil && isNew {
-		a.follower.Log.Info("the trust set is in use", "key", a.follower.Key, "digest", claims.Digest, "kids", loggedKIDs(kids))
 	}
 	return err
 }

@@ -285,6 +285,74 @@ func TestAgentReportsSetThatChangedBack(t *testing.T) {
 	})
 }
 
+func TestSlowReloadDoesNotDelayNextWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		var text string
+		a.encode = func(context.Context, *client.KeySet, []byte) ([]byte, error) { return []byte(text), nil }
+		results := make(chan error)
+		var runs int
+		a.files.reload = func(context.Context) error {
+			a.locked(func() { runs++ })
+			return <-results
+		}
+		a.reloadInBackground(t.Context())
+		go a.reporter.run(t.Context())
+
+		publish := func(digest string) {
+			t.Helper()
+			text = digest
+			a.poll(digest)
+			if got, err := os.ReadFile(a.files.out); err != nil || string(got) != digest {
+				t.Fatalf("the file has %q, want %q: %v", got, digest, err)
+			}
+		}
+		retry := func() {
+			t.Helper()
+			if err := a.files.retry(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		expect := func(wantRuns, wantReports int) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			a.locked(func() {
+				announced := strings.Count(a.log.String(), "the trust set is in use")
+				if runs != wantRuns || len(a.reports) != wantReports || announced != wantReports {
+					t.Errorf("%d runs and %d reports, want %d and %d; log:\n%s", runs, len(a.reports), wantRuns, wantReports, &a.log)
+				}
+			})
+		}
+
+		publish("a")
+		expect(1, 0) // the report of an earlier run is not retracted
+		publish("b")
+		publish("c")
+		expect(1, 0)
+		results <- nil // this run began before the last write
+		expect(2, 0)
+		retry()
+		results <- nil
+		expect(2, 1)
+
+		publish("d")
+		results <- errors.New("exit status 1")
+		expect(3, 1)
+		retry()
+		expect(4, 1)
+		publish("e") // a retry does not delay it either
+		results <- nil
+		expect(5, 1)
+		results <- nil
+		expect(5, 2)
+		a.locked(func() {
+			if !strings.Contains(a.log.String(), "exit status 1") {
+				t.Errorf("the failure is not logged:\n%s", &a.log)
+			}
+		})
+	})
+}
+
 func TestFleetSpacesSampleRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAgent(t)

@@ -50,9 +50,17 @@ type installer struct {
 	changed chan struct{} // wakes the reporter
 	krl     *installer    // nil without a KRL
 
-	// mu is held from the first write until the reload has ended, so that the reporter never sees
-	// contents that the verifier has not loaded.
-	mu       sync.Mutex
+	// reloadFailed receives the errors of reloads in the background. If it is nil, the caller waits for the reload.
+	reloadFailed func(error)
+
+	// From the first write until the reload has ended, mu is held or reloading is set. The reporter
+	// waits for both, so that it never sees contents that the verifier has not loaded.
+	mu         sync.Mutex
+	reloading  bool      // a reload is running in the background
+	superseded bool      // the files were written after that reload began
+	reloaded   sync.Cond // signals the end of reloading
+	announce   func()    // called once, when the verifier has loaded contents; may be nil
+
 	contents contents
 	files    []*managedFile
 	staged   bool // something has changed since the last attempt to write and reload
@@ -68,7 +76,9 @@ type managedFile struct {
 }
 
 func newInstaller(out string, reload func(context.Context) error, log *slog.Logger) *installer {
-	return &installer{out: out, reload: reload, log: log, changed: make(chan struct{}, 1), altered: true}
+	in := &installer{out: out, reload: reload, log: log, changed: make(chan struct{}, 1), altered: true}
+	in.reloaded.L = &in.mu
+	return in
 }
 
 // addKRL returns a separate installer for the KRL. sshd reads that file at each login, so it neither
@@ -87,10 +97,13 @@ func (in *installer) update(ctx context.Context, edit func(*contents)) error {
 	if c := in.contents; c.trustSet != before.trustSet || c.lists != before.lists {
 		in.notify()
 	}
-	if !in.staged {
-		return nil
+	if in.staged {
+		return in.install(ctx)
 	}
-	return in.install(ctx)
+	if !in.pending {
+		in.announceLoaded()
+	}
+	return nil
 }
 
 // stage sets the text of a file. It may only be called during update. The first call for a file always
@@ -138,7 +151,7 @@ func (in *installer) retry(ctx context.Context) (err error) {
 	if slices.ContainsFunc(in.files, (*managedFile).overwritten) {
 		in.pending, in.altered = true, true
 		in.notify()
-	} else if in.pending {
+	} else if in.pending && !in.reloading {
 		err = errors.Join(err, in.install(ctx))
 	}
 	return err
@@ -152,7 +165,7 @@ func (f *managedFile) differs() bool {
 }
 
 func (in *installer) install(ctx context.Context) (err error) {
-	in.staged, in.pending = false, true
+	in.staged, in.pending, in.superseded = false, true, true
 	defer in.notify()
 	for _, f := range in.files {
 		err = errors.Join(err, in.write(f)) // one failure must not leave a revoked key in another file
@@ -163,20 +176,78 @@ func (in *installer) install(ctx context.Context) (err error) {
 	if in.written != nil {
 		in.written()
 	}
-	if in.reload != nil {
-		if in.file(in.out) == nil {
-			return nil // the verifier cannot load it yet
+	switch {
+	case in.reload == nil:
+		in.markLoaded()
+	case in.file(in.out) == nil: // the verifier cannot load it yet
+	case in.reloadFailed == nil:
+		return in.finishReload(in.reload(ctx))
+	case !in.reloading:
+		in.reloading = true
+		go in.reloadInBackground(ctx)
+	}
+	return nil
+}
+
+// reloadInBackground runs --exec until a run has begun after the last write. It never interrupts a
+// run, because a surviving child process could finish later, and install the older file.
+func (in *installer) reloadInBackground(ctx context.Context) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for in.superseded && ctx.Err() == nil {
+		in.superseded = false
+		in.mu.Unlock()
+		err := in.reload(ctx)
+		in.mu.Lock()
+		if !in.superseded {
+			err = in.finishReload(err)
 		}
-		if err := in.reload(ctx); err != nil {
-			return err
-		}
-		if i := slices.IndexFunc(in.files, (*managedFile).differs); i >= 0 {
-			return fmt.Errorf("%s has changed during --exec", in.files[i].path)
+		if err != nil {
+			in.reloadFailed(err)
 		}
 	}
+	in.reloading = false
+	in.reloaded.Broadcast()
+	in.notify()
+}
+
+// finishReload takes the result of --exec.
+func (in *installer) finishReload(err error) error {
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(in.files, (*managedFile).differs); i >= 0 {
+		return fmt.Errorf("%s has changed during --exec", in.files[i].path)
+	}
+	in.markLoaded()
+	return nil
+}
+
+func (in *installer) markLoaded() {
 	in.pending, in.altered = false, false
 	in.contents.generation++
-	return nil
+	in.announceLoaded()
+}
+
+func (in *installer) announceLoaded() {
+	if in.announce != nil {
+		in.announce()
+		in.announce = nil
+	}
+}
+
+// lockAfterReload locks mu when no reload is running.
+func (in *installer) lockAfterReload() {
+	in.mu.Lock()
+	for in.reloading {
+		in.reloaded.Wait()
+	}
+}
+
+// wait returns when no reload is running.
+func (in *installer) wait() {
+	in.lockAfterReload()
+	in.mu.Unlock()
 }
 
 func (in *installer) write(f *managedFile) error {
@@ -203,7 +274,7 @@ func (in *installer) notify() {
 
 // loaded returns what the verifier has loaded, or errNotInstalled or errAltered.
 func (in *installer) loaded() (contents, error) {
-	in.mu.Lock()
+	in.lockAfterReload()
 	defer in.mu.Unlock()
 	c := in.contents
 	if in.pending && in.altered {
