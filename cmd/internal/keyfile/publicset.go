@@ -1,6 +1,7 @@
 package keyfile
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -72,6 +73,9 @@ func blocksToJWKS(file string, blocks []userinput.Block) (string, error) {
 }
 
 func publicJWKOf(der []byte) (jose.JSONWebKey, error) {
+	if key, err := x509.ParsePKCS1PublicKey(der); err == nil {
+		return jose.JSONWebKey{Key: key}, nil
+	}
 	if cert, err := userinput.ParseCertificate(der); err == nil {
 		der = cert.RawSubjectPublicKeyInfo
 	}
