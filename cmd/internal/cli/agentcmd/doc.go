@@ -1,2 +1,2 @@
-// Package agentcmd implements the agent command, which serves keys to SSH and PKCS#11 clients.
+// Package agentcmd implements the agent command, which serves keys to SSH, PKCS#11 clients and Kubernetes.
 package agentcmd

@@ -66,6 +66,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"--signature":                     {sample: "token"},
 	"--ssh-key":                       {sample: "id_ecdsa"},
 	"--token-file":                    {sample: "token"},
+	"agent --trust":                   {"keys.jwks", "--kubernetes x --foreground --dir agent"},
 	"cert sign --csr":                 {"csr.pem", "--issuer corp --out output"},
 	"cert import --crl":               {"crl.pem", "leaf.pem"},
 	"consumer enrol --enrolment":      {"token", "x --out output"},
