@@ -161,7 +161,7 @@ func (f *finder) inContainer() bool { return f.decrypting != nil }
 
 // canAfford reports whether the key derivation of an encrypted key or keystore may begin.
 func (f *finder) canAfford(data []byte) bool {
-	if f.inContainer() {
+	if f.inContainer() || f.limitDerivation {
 		return derivationLimits.Allow(data)
 	}
 	return keyfile.CheckCost("", data) == nil

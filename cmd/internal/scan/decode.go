@@ -135,6 +135,9 @@ func (w *walk) decode(r io.Reader, l layer) error {
 
 // skip reports that a container or an encoding was not read completely.
 func (w *walk) skip(l layer, what string, err error) {
+	if w.Trusted && errors.Is(err, errNoHistory) {
+		return
+	}
 	reason, ok := errors.AsType[problem](err)
 	if !ok && l.InDiff {
 		reason = "it is damaged, too large for a diff, or only partly in the diff; scan the file or the repository"

@@ -11,6 +11,7 @@ import (
 	"math"
 	"math/big"
 	"regexp"
+	"slices"
 	"strings"
 
 	"filippo.io/mldsa"
@@ -31,6 +32,9 @@ var curves = map[string]elliptic.Curve{
 	"P-256": elliptic.P256(), "P-384": elliptic.P384(), "P-521": elliptic.P521(),
 	"nistp256": elliptic.P256(), "nistp384": elliptic.P384(), "nistp521": elliptic.P521(),
 }
+
+// otherJWKCurves are the registered curves whose keys the scanner cannot read.
+var otherJWKCurves = []string{"secp256k1", "Ed448", "X25519", "X448"}
 
 // key adds a key, unless public is nil or of an unsupported type.
 func (f *finder) key(kind Kind, public crypto.PublicKey) bool {
@@ -111,6 +115,13 @@ func rsaKey(n, e, d, p, q *big.Int) crypto.PublicKey {
 	return rsaPublicKey(n, e)
 }
 
+// unsupportedKey lists a private key that cannot be the cluster's, if the caller wants all keys.
+func (f *finder) unsupportedKey(algorithm string) {
+	if f.allKeys {
+		f.add(Find{Kind: Unsupported, Problem: "a private key uses " + algorithm + ", which is not supported; check by hand what trusts it"})
+	}
+}
+
 const damagedDER = "a private key is damaged, or of an unsupported type"
 
 // privateDER reads PKCS#8, PKCS#1 or SEC 1.
@@ -128,8 +139,11 @@ func (f *finder) privateDER(der []byte) bool {
 	}
 	var n, e, d, p, q big.Int
 	if pkcs1.ReadASN1Integer(&n) && pkcs1.ReadASN1Integer(&e) && pkcs1.ReadASN1Integer(&d) && pkcs1.ReadASN1Integer(&p) && pkcs1.ReadASN1Integer(&q) {
-		// A DSA key, which ends here, cannot be ours.
-		return pkcs1.Empty() || f.key(PrivateKey, rsaKey(&n, &e, &d, &p, &q))
+		if pkcs1.Empty() { // a DSA key ends here
+			f.unsupportedKey("DSA")
+			return true
+		}
+		return f.key(PrivateKey, rsaKey(&n, &e, &d, &p, &q))
 	}
 	if key, err := userinput.PrivateKey("", der); err == nil {
 		return f.key(PrivateKey, key.Public())
@@ -158,9 +172,11 @@ func (f *finder) openSSH(data []byte) bool {
 		}
 		if f.inContainer() && ssh.Unmarshal([]byte(file.Options), &bcrypt) == nil && bcrypt.Rounds > maxBcryptRounds {
 			f.add(tooCostly)
-			f.sshKey(file.Public)
-		} else if !f.encrypted("OPENSSH PRIVATE KEY", nil, data) {
-			f.sshKey(file.Public)
+		} else if f.encrypted("OPENSSH PRIVATE KEY", nil, data) {
+			return true
+		}
+		if f.sshKey(file.Public) {
+			f.finds[len(f.finds)-1].Locked = true
 		}
 		return true
 	}
@@ -182,7 +198,10 @@ func (f *finder) openSSH(data []byte) bool {
 	case algorithm == ssh.KeyAlgoRSA:
 		n, e, d, _, p, q := number(), number(), number(), next(), number(), number()
 		return f.key(PrivateKey, rsaKey(n, e, d, p, q))
-	case strings.HasPrefix(algorithm, "sk-"), algorithm == "ssh-dss": // a FIDO key's secret is in the device, and DSA is not ours
+	case algorithm == "ssh-dss":
+		f.unsupportedKey("DSA")
+		return f.sshKey(file.Public)
+	case strings.HasPrefix(algorithm, "sk-"): // a FIDO key's secret is in the device
 		return f.sshKey(file.Public)
 	}
 	return false
@@ -247,6 +266,9 @@ func (f *finder) jwkList(lines iter.Seq[[]byte]) {
 	members := map[string]string{}
 	flush := func() {
 		private, public := jwkKeys(members)
+		if curve := members["crv"]; members["d"] != "" && slices.Contains(otherJWKCurves, curve) {
+			f.unsupportedKey(curve)
+		}
 		// A public half that belongs to another key is a find of its own.
 		if !f.key(PrivateKey, private) || !bytes.Equal(f.finds[len(f.finds)-1].SPKI, withKey(Find{}, public).SPKI) {
 			f.key(PublicKey, public)

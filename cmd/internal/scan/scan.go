@@ -62,6 +62,7 @@ type Find struct {
 	TokenHash            []byte // of an APIToken: see wire.Lookup
 	Problem              string // why it is Unreadable, Unopened or Unsupported
 	InArchive            bool   // in any container, including compressed data
+	Locked               bool   // this PublicKey is the readable half of an encrypted private key
 }
 
 func (f *Find) identity() string {
@@ -90,6 +91,12 @@ type Scanner struct {
 	Password string
 	// History enables reading git's objects. Otherwise, they are Unopened.
 	History bool
+	// AllKeys also reports the private keys of algorithms that no cluster supports, as Unsupported.
+	AllKeys bool
+	// Trusted reads a stream as a list of trusted keys: without comments, revoked hosts and git's objects.
+	Trusted bool
+	// LimitDerivation applies the limits on key derivation in containers to all keys.
+	LimitDerivation bool
 
 	buffers [maxDepth + 1]buffers
 }
@@ -115,7 +122,7 @@ func (w *walk) readText(r *bufio.Reader, l layer) {
 		if !in.eof {
 			to -= lookahead
 		}
-		f := &finder{ctx: w.ctx, password: w.Password}
+		f := &finder{ctx: w.ctx, password: w.Password, allKeys: w.AllKeys, limitDerivation: w.LimitDerivation}
 		if l.archived {
 			f.decrypting = &w.decrypting
 		}
@@ -123,6 +130,9 @@ func (w *walk) readText(r *bufio.Reader, l layer) {
 			from = 1
 			f.binary(text[from:])
 			at.detect(text)
+		}
+		if w.Trusted {
+			eraseDistrusted(text)
 		}
 		if in.eof && !at.inDiff && endsWithZip(text) {
 			f.add(Find{Kind: Unopened, Problem: "zip archive: it follows other data; unpack it with unzip, and scan the result"})
@@ -314,6 +324,8 @@ type finder struct {
 	password   string
 	decrypting *time.Duration // see walk; nil outside containers
 	finds      []candidate
+
+	allKeys, limitDerivation bool // see Scanner
 
 	offset   int  // of the object that is being decoded; 0 for a binary file
 	fragment bool // whether that object may be one
