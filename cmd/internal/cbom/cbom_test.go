@@ -174,3 +174,27 @@ func TestCertificates(t *testing.T) {
 		t.Errorf("certificates by %v", issuers)
 	}
 }
+
+func TestFoundKeys(t *testing.T) {
+	bom := cbom.New(time.Now())
+	bom.AddLimit("skipped a file")
+	levels := map[string]int{"RSA-2048": 0, "ECDSA-P521": 0, "Ed25519": 0, "ML-DSA-65": 3}
+	for _, algorithm := range []string{"RSA-2048", "ECDSA-P521", "Ed25519", "ML-DSA-65", "ssh-dss"} {
+		bom.AddFoundKey(cbom.FoundKey{ID: algorithm, Algorithm: algorithm, Status: "exposed", Private: true, Subjects: []string{"CN=web"},
+			Occurrences: []cbom.Occurrence{{Location: "app.jar!web.key", Line: 1, Context: "private key"}}})
+	}
+	got := parse(t, bom)
+	for algorithm, level := range levels {
+		key := got["found/"+algorithm]
+		if !hasProperty(key, "chancery:status", "exposed") || (*key.Evidence.Occurrences)[0].Location != "app.jar!web.key" {
+			t.Errorf("got %+v", key)
+		}
+		ref := key.CryptoProperties.RelatedCryptoMaterialProperties.AlgorithmRef
+		if p := got[string(ref)].CryptoProperties.AlgorithmProperties; *p.NistQuantumSecurityLevel != level {
+			t.Errorf("%s has the level %d", algorithm, *p.NistQuantumSecurityLevel)
+		}
+	}
+	if ref := got["found/ssh-dss"].CryptoProperties.RelatedCryptoMaterialProperties.AlgorithmRef; ref != "" {
+		t.Errorf("an unknown algorithm refers to %s", ref)
+	}
+}

@@ -18,7 +18,8 @@ type BOM struct {
 }
 
 type metadata struct {
-	Timestamp wire.Time `json:"timestamp"`
+	Timestamp  wire.Time  `json:"timestamp"`
+	Properties []property `json:"properties,omitempty"`
 }
 
 type component struct {
@@ -29,6 +30,18 @@ type component struct {
 	Description string           `json:"description,omitempty"`
 	Crypto      cryptoProperties `json:"cryptoProperties"`
 	Properties  []property       `json:"properties,omitempty"`
+	Evidence    evidence         `json:"evidence,omitzero"`
+}
+
+type evidence struct {
+	Occurrences []Occurrence `json:"occurrences"`
+}
+
+// An Occurrence is a place where a key was found.
+type Occurrence struct {
+	Location string `json:"location"`
+	Line     int    `json:"line,omitempty"`
+	Context  string `json:"additionalContext"` // what the place has, such as the private key
 }
 
 type property struct {
@@ -65,8 +78,8 @@ type certificateProperties struct {
 type keyProperties struct {
 	Type           string          `json:"type"`
 	ID             string          `json:"id"`
-	State          lifecycle.State `json:"state"` // both use the names of SP 800-57
-	AlgorithmRef   string          `json:"algorithmRef"`
+	State          lifecycle.State `json:"state,omitempty"` // both use the names of SP 800-57
+	AlgorithmRef   string          `json:"algorithmRef,omitempty"`
 	ActivationDate wire.Time       `json:"activationDate,omitzero"`
 	Size           int             `json:"size,omitempty"`
 }
