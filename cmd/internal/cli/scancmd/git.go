@@ -104,8 +104,7 @@ func refersWithin(root, path string) bool {
 	if errRoot != nil || errTarget != nil {
 		return false
 	}
-	relative, err := filepath.Rel(root, target)
-	return err == nil && filepath.IsLocal(relative)
+	return isWithin(root, target)
 }
 
 func realPath(path string) (string, error) {

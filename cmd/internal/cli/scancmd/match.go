@@ -36,14 +36,17 @@ type find struct {
 	scan.Find
 	at          place
 	inDirectory bool // its file was not named as an argument
+	trusted     bool // it is in a trusted source
 
 	kid       string              // of its key, or in a JWT's header
 	keyHashes []string            // of its key
 	issuerKID string              // of an SSH certificate whose signature is valid
+	sshCA     ssh.PublicKey       // likewise
 	issuers   []string            // hashes that identify the issuer of an X.509 certificate
 	serial    lifecycle.RawSerial // of a certificate
 	notAfter  time.Time           // of a certificate; zero if it never expires
 	signed    string              // KID:SERIAL, once a CA of ours has proved to be its issuer
+	revoked   bool                // the cluster reports it as revoked or withdrawn
 }
 
 // A matcher looks finds up in batches, and retains only what is ours.
@@ -53,6 +56,9 @@ type matcher struct {
 	flags  string // appended to each command
 	report report
 	count  int // of all finds
+
+	inventory *inventory // nil without --all
+	offline   bool       // lookup asks no cluster
 
 	batch      []*find
 	batchBytes int
@@ -91,7 +97,7 @@ func (m *matcher) addSkipped(s skipped) {
 	if len(m.report.Skipped) >= maxSkipped {
 		s.Place, s.Reason = scan.Place{}, "more was skipped than can be listed; scan it separately"
 	}
-	key := entry{s.Path, s.listedFile(), scan.Unreadable, fmt.Sprint(s.Reason, s.StrictOnly)}
+	key := entry{s.Path, s.listedFile(), scan.Unreadable, fmt.Sprint(s.Reason, s.StrictOnly, s.Trusted)}
 	if _, ok := m.listed[key]; !ok {
 		m.listed[key] = len(m.report.Skipped)
 		m.report.Skipped = append(m.report.Skipped, s)
@@ -108,6 +114,12 @@ func (p place) listedFile() string {
 
 func (m *matcher) add(f find) error {
 	m.count++
+	if f.trusted {
+		return m.addTrusted(f)
+	}
+	if f.Kind == scan.Unsupported && m.inventory != nil { // it matters as much as a locked key
+		f.Kind = scan.Unreadable
+	}
 	switch f.Kind {
 	case scan.Unreadable:
 		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: (f.inDirectory && f.InArchive) || f.History})
@@ -119,6 +131,11 @@ func (m *matcher) add(f find) error {
 		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: true})
 		return nil
 	}
+	return m.enqueue(f)
+}
+
+// enqueue adds a find to the batch, and looks up a full batch.
+func (m *matcher) enqueue(f find) error {
 	f.identify()
 	m.batch, m.batchBytes = append(m.batch, &f), m.batchBytes+len(f.X509)+len(f.SSHCertificate)+len(f.SPKI)
 	if f.Token != nil {
@@ -188,6 +205,7 @@ func (f *find) identifySSH() {
 	if !ok || cert.SignatureKey.Verify(tbs, cert.Signature) != nil {
 		return
 	}
+	f.sshCA = cert.SignatureKey
 	if spki, err := x509.MarshalPKIXPublicKey(ca.CryptoPublicKey()); err == nil {
 		f.issuerKID, _ = publish.Thumbprint(spki) // our keys have one
 	}
@@ -274,6 +292,9 @@ func (m *matcher) flush() error {
 			m.matchToken(f, found)
 		default:
 			m.matchKey(f, found)
+			if m.inventory != nil {
+				m.inventory.add(f)
+			}
 		}
 	}
 	clear(m.batch)
@@ -308,6 +329,10 @@ func (m *matcher) skipIfRestricted(f *find, what string, types ...wire.MatchType
 }
 
 func (m *matcher) matchToken(f *find, found matches) {
+	if m.offline {
+		m.addSkipped(skipped{place: f.at, Reason: "only its cluster can check a Chancery token; scan it without --offline"})
+		return
+	}
 	tokens := found.of(hex.EncodeToString(f.TokenHash), wire.MatchToken, wire.MatchEnrolment, wire.MatchJoinToken)
 	for _, match := range tokens {
 		m.list(f, match)
@@ -388,6 +413,9 @@ func (m *matcher) matchKey(f *find, found matches) {
 	if !slices.ContainsFunc(all, func(match wire.Match) bool { return match.Final || isValid(match.Status) }) {
 		m.skipIfRestricted(f, "a private key", wire.MatchSigningKey, wire.MatchSSHLogin)
 	}
+	if m.offline {
+		return // no certificate is ours
+	}
 	if hash := f.keyHashes[0]; m.privateKeys[hash] == nil && len(m.privateKeys) < maxPrivateKeys {
 		m.privateKeys[hash] = &find{Find: scan.Find{Kind: f.Kind}, at: f.at, keyHashes: f.keyHashes}
 	} else if m.privateKeys[hash] == nil && m.leaked {
@@ -402,6 +430,10 @@ func (f *find) entry(match wire.Match) entry {
 }
 
 func (m *matcher) list(f *find, match wire.Match) {
+	f.revoked = f.revoked || isDistrusted(match.Status)
+	if m.inventory != nil {
+		m.inventory.claim(f, match.Status)
+	}
 	key := f.entry(match)
 	if _, ok := m.listed[key]; ok {
 		return

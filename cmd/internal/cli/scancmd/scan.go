@@ -3,11 +3,13 @@ package scancmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/chancery-project/chancery/client"
@@ -45,15 +47,27 @@ func NewCmdScan() *cmdutil.Command {
 
 			In git's objects, only a valid secret gives 5. These give 1 only with --strict: what
 			is skipped in git's history, an unreadable archive within a directory or diff, a locked
-			key in an archive within a directory, and an OpenPGP private key.`,
+			key in an archive within a directory, and an OpenPGP private key.
+
+			With --all, it also lists the key pairs that the cluster does not manage, and compares
+			them with the --trusted sources. A key is exposed if a SOURCE has its private key, and
+			a trusted source has its public key, or the CA of an unexpired certificate for it. With
+			--leaked, that gives exit code 5. Other keys are private, trusted or public. A trusted
+			source that is unreadable or has no key gives 1. -o cyclonedx prints these keys as a
+			cryptographic bill of materials.`,
 		Examples: []string{
 			"chancery scan --leaked --strict . backup.tgz",
 			"chancery scan /etc /opt/app tls://web.example.com:443",
+			"chancery scan --all --offline --leaked repo --trusted prod/authorized_keys",
 		},
+		ExtraFormats: []string{formatCycloneDX},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("leaked", "treat the sources as public: fail on valid secrets, and print the commands that revoke them"),
 			cmdutil.Bool("strict", "exit with 1 if anything is skipped, including archives and parts of git's history"),
 			cmdutil.PasswordFile("password-file", "try the password in `FILE` on encrypted keys and PKCS#12 files"),
+			cmdutil.Bool("all", "also list the keys that the cluster does not manage"),
+			cmdutil.StringSlice("trusted", "with --all, count the keys in `SOURCE` as trusted by production"),
+			cmdutil.Bool("offline", "with --all, do not contact a cluster"),
 		},
 		Run: run,
 	}
@@ -79,6 +93,7 @@ type skipped struct {
 	place
 	Reason     string `json:"reason"`
 	StrictOnly bool   `json:"strict_only,omitempty"` // it affects the exit code only with --strict
+	Trusted    bool   `json:"trusted,omitempty"`     // it is in a trusted source
 }
 
 type report struct {
@@ -88,6 +103,10 @@ type report struct {
 	Warnings []string  `json:"warnings,omitempty"`
 
 	NotSearched []string `json:"not_searched"`
+
+	// With --all:
+	Keys     []*keyPair `json:"keys,omitzero"`
+	Compared *compared  `json:"compared,omitempty"`
 }
 
 // notSearched is what a scan can miss without listing it as skipped.
@@ -113,17 +132,26 @@ type amount struct {
 const softMemoryLimit = 96 << 20
 
 func run(s *cmdutil.Session) error {
-	sources := s.Args().Slice()
-	for _, source := range sources {
+	sources, trusted := s.Args().Slice(), s.StringSlice("trusted")
+	for _, source := range slices.Concat(sources, trusted) {
 		if _, err := parseURL(source); err != nil {
 			return err
 		}
 	}
+	if err := checkInventoryFlags(s, sources, trusted); err != nil {
+		return err
+	}
 	if err := guard.Secrets(); err != nil {
 		return err
 	}
-	r := &reader{session: s, matcher: newMatcher(s.Bool("leaked"), connectionFlags(s))}
-	if name := s.String("password-file"); name == "-" && slices.Contains(sources, "-") {
+	r := &reader{session: s, matcher: newMatcher(s.Bool("leaked"), connectionFlags(s)), trustedPaths: realPaths(trusted)}
+	memoryLimit := int64(softMemoryLimit)
+	if s.Bool("all") {
+		r.matcher.inventory = newInventory(time.Now())
+		r.scanner.AllKeys = true
+		memoryLimit += inventoryMemory
+	}
+	if name := s.String("password-file"); name == "-" && slices.Contains(slices.Concat(sources, trusted), "-") {
 		return cmdutil.Usagef("stdin cannot be both a source and the --password-file")
 	} else if name != "" {
 		data, err := s.ReadFile(name, userinput.MaxCredentialFile)
@@ -135,39 +163,63 @@ func run(s *cmdutil.Session) error {
 		}
 	}
 	previousLimit := debug.SetMemoryLimit(-1)
-	debug.SetMemoryLimit(min(previousLimit, softMemoryLimit))
+	debug.SetMemoryLimit(min(previousLimit, memoryLimit))
 	defer debug.SetMemoryLimit(previousLimit)
 	s.NoTimeout()
-	var options []client.Option
-	if !s.Bool("stale") {
-		options = append(options, client.Consistency(wire.Linearizable))
-	}
-	r.matcher.lookup = func(q wire.Lookup) (*wire.LookupResult, error) {
-		return cmdutil.Call(s, cmdutil.WithArg((*client.Client).Lookup, q), options...)
-	}
-	// Fail before a long scan, and even if there will be nothing to look up.
-	if _, err := r.matcher.lookup(wire.Lookup{}); err != nil {
+	if err := r.matcher.connect(s); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(s.Ctx)
 	defer cancel()
-	r.progress = startProgress(ctx, s, sources)
-	err := r.readAll(sources)
+	r.progress = startProgress(ctx, s, slices.Concat(sources, trusted))
+	err := r.readAll(sources, trusted)
 	r.progress.Stop()
 	if err != nil {
 		return err
 	}
-	result := r.matcher.report
-	result.NotSearched = notSearched
+	result := &r.matcher.report
+	result.NotSearched = slices.Clone(notSearched)
 	if r.readHistory {
-		result.NotSearched = append(slices.Clone(notSearched), notFetched)
+		result.NotSearched = append(result.NotSearched, notFetched)
 	}
-	if err := result.print(s); err != nil {
-		return err
+	if s.Bool("all") {
+		r.matcher.reportInventory(trusted)
 	}
 	verdict := result.verdict(s.Bool("leaked"), s.Bool("stale"), s.Bool("strict"))
-	s.Announce(result.summary(verdict == nil))
+	printResult, summary := result.print, result.summary(verdict == nil)
+	if s.Bool("all") {
+		summary = result.inventorySummary(verdict == nil, s.Bool("offline"))
+		printResult = func(s *cmdutil.Session) error { return result.printInventory(s, summary) }
+	}
+	if err := printResult(s); err != nil {
+		return err
+	}
+	s.Announce(summary)
 	return verdict
+}
+
+// connect sets m.lookup. It fails before a long scan, and even if there will be nothing to look up.
+func (m *matcher) connect(s *cmdutil.Session) error {
+	m.offline = s.Bool("offline")
+	if m.offline {
+		m.lookup = func(wire.Lookup) (*wire.LookupResult, error) { return &wire.LookupResult{}, nil }
+		return nil
+	}
+	var options []client.Option
+	if !s.Bool("stale") {
+		options = append(options, client.Consistency(wire.Linearizable))
+	}
+	m.lookup = func(q wire.Lookup) (*wire.LookupResult, error) {
+		return cmdutil.Call(s, cmdutil.WithArg((*client.Client).Lookup, q), options...)
+	}
+	result, err := m.lookup(wire.Lookup{})
+	if m.inventory != nil && errors.Is(err, cmdutil.ErrNoCluster) {
+		return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: "to list keys without a cluster, add --offline"}}
+	} else if err != nil {
+		return err
+	}
+	m.restricted = result.Restricted
+	return nil
 }
 
 // summary has a check mark only if the scan passed without a gap.
@@ -188,7 +240,12 @@ func (r report) summary(passed bool) *output.Summary {
 	return sum
 }
 
-func (s skipped) String() string { return fmt.Sprintf("skipped %s: %s", s.place, s.Reason) }
+func (s skipped) String() string {
+	if s.Trusted {
+		return fmt.Sprintf("skipped the trusted source %s: %s", s.place, s.Reason)
+	}
+	return fmt.Sprintf("skipped %s: %s", s.place, s.Reason)
+}
 
 func (r report) print(s *cmdutil.Session) error {
 	isTable := s.Format == output.FormatTable || s.Format == output.FormatWide
@@ -197,6 +254,11 @@ func (r report) print(s *cmdutil.Session) error {
 			return err
 		}
 	}
+	r.printReceipts(s)
+	return nil
+}
+
+func (r report) printReceipts(s *cmdutil.Session) {
 	for _, skip := range r.Skipped {
 		s.Receiptf("%s", skip)
 	}
@@ -205,7 +267,6 @@ func (r report) print(s *cmdutil.Session) error {
 	}
 	s.Receiptf("not searched: %s", strings.Join(r.NotSearched, "; "))
 	s.Receiptf("files read: %d (%d bytes); matches: %d; skipped: %d", r.Read.Files, r.Read.Bytes, len(r.Items), len(r.Skipped))
-	return nil
 }
 
 // connectionFlags returns the flags without which a printed command might reach another cluster.
@@ -239,7 +300,11 @@ func (r report) verdict(leaked, stale, strict bool) error {
 			secrets++
 		}
 	}
-	switch {
+	switch exposed := r.count(statusExposed); {
+	case leaked && exposed > 0 && secrets+distrusted > 0:
+		return cmdutil.CheckFailedf("exposed keys: %d; leaked and still valid: %d; revoked or withdrawn: %d", exposed, secrets, distrusted)
+	case leaked && exposed > 0:
+		return cmdutil.CheckFailedf("exposed keys: %d", exposed)
 	case secrets > 0:
 		return cmdutil.CheckFailedf("leaked and still valid: %d; revoked or withdrawn: %d", secrets, distrusted)
 	case distrusted > 0:

@@ -48,26 +48,42 @@ type reader struct {
 	progress    *cmdutil.Progress
 	err         error // of a lookup
 	readHistory bool  // the scan has entered a git repository
+
+	trustedPaths []string // absolute, and without links
 }
+
+// wantsHistory reports whether the current source is read with git's objects.
+func (r *reader) wantsHistory() bool { return r.matcher.leaked && !r.scanner.Trusted }
 
 func (r *reader) stopped() error { return cmp.Or(r.err, r.session.Ctx.Err()) }
 
-func (r *reader) readAll(sources []string) error {
+func (r *reader) readAll(sources, trusted []string) error {
 	for _, source := range sources {
-		switch u, _ := parseURL(source); { // validated by run
-		case source == "-":
-			r.skipIf(source, r.readStdin())
-		case u != nil:
-			name := (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String() // the rest may be secret
-			r.skipIf(name, r.readURL(name, u))
-		default:
-			r.skipIf(source, r.readPath(source))
+		r.skipIf(r.readSource(source))
+		if err := r.stopped(); err != nil {
+			return err
 		}
+	}
+	r.scanner.Trusted = true
+	for _, source := range trusted {
+		r.skipIf(r.readTrusted(source))
 		if err := r.stopped(); err != nil {
 			return err
 		}
 	}
 	return r.matcher.finish()
+}
+
+// readSource reads an argument, and returns the name under which it may be printed.
+func (r *reader) readSource(source string) (name string, _ error) {
+	switch u, _ := parseURL(source); { // validated by run
+	case source == "-":
+		return source, r.readStdin()
+	case u != nil:
+		name := (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String() // the rest may be secret
+		return name, r.readURL(name, u)
+	}
+	return source, r.readPath(source)
 }
 
 func (r *reader) skipIf(path string, err error) {
@@ -77,7 +93,7 @@ func (r *reader) skipIf(path string, err error) {
 		err = cause.Err
 	}
 	if err != nil {
-		r.matcher.skip(place{Path: userinput.Redact(path)}, printable(userinput.Redact(err.Error())))
+		r.matcher.addSkipped(skipped{place: place{Path: userinput.Redact(path)}, Reason: printable(userinput.Redact(err.Error())), Trusted: r.scanner.Trusted})
 	}
 }
 
@@ -100,7 +116,9 @@ func (r *reader) read(src source, in io.Reader) error { return r.scan(src, io.Te
 
 func (r *reader) scan(src source, in io.Reader) error {
 	r.matcher.report.Read.Files++
-	r.scanner.History = r.matcher.leaked && !src.linked
+	r.scanner.History = r.wantsHistory() && !src.linked
+	// An inventory of a large tree must not spend 1 GiB on guessing the password of a test key.
+	r.scanner.LimitDerivation = r.scanner.AllKeys && src.inDirectory && r.scanner.Password == ""
 	return r.scanner.Scan(r.session.Ctx, in, func(f scan.Find) error {
 		if f.Kind == scan.Submodule {
 			if src.repository != nil && !src.repository.hasIndex {
@@ -113,7 +131,7 @@ func (r *reader) scan(src source, in io.Reader) error {
 		}
 		f.File = userinput.Redact(f.File)
 		f.History = f.History || src.gitObjects
-		r.err = r.matcher.add(find{Find: f, at: place{userinput.Redact(src.path), f.Place}, inDirectory: src.inDirectory})
+		r.err = r.matcher.add(find{Find: f, at: place{userinput.Redact(src.path), f.Place}, inDirectory: src.inDirectory, trusted: r.scanner.Trusted})
 		return r.err
 	})
 }
@@ -149,6 +167,9 @@ func (r *reader) readPath(root string) error {
 			return r.stopped()
 		}
 		if entry.IsDir() && isObjectDirectory(path) {
+			if r.scanner.Trusted {
+				return fs.SkipDir
+			}
 			objects = filepath.Clean(path) + string(filepath.Separator)
 			if r.matcher.leaked {
 				repo = r.enterRepository(filepath.Join(path, ".."))
@@ -159,17 +180,17 @@ func (r *reader) readPath(root string) error {
 		if src.gitObjects {
 			src.repository = repo
 		}
-		if isMaintenanceLock(src) {
+		if isMaintenanceLock(src) || (src.linked && !r.followsLink(path)) {
 			return nil
 		}
-		if gap := historyGap(root, src, entry, r.matcher.leaked); gap != "" {
+		if gap := historyGap(root, src, entry, r.wantsHistory()); gap != "" {
 			r.skipHistory(path, gap)
 			if entry.IsDir() {
 				return fs.SkipDir
 			}
 			return nil
 		}
-		if r.matcher.leaked && entry.Name() == ".git" {
+		if r.wantsHistory() && entry.Name() == ".git" {
 			r.listSubmodules(path)
 		}
 		regular := entry.Type().IsRegular()
@@ -246,6 +267,9 @@ func (r *reader) readURL(name string, u *url.URL) error {
 		return fmt.Errorf("the server did not respond within %s", sourceTimeout)
 	} else if err != nil {
 		return err
+	}
+	if u.Scheme == "tls" && r.scanner.Trusted {
+		data = withoutUnrelated(data)
 	}
 	before := r.matcher.count
 	if err := r.read(source{path: name}, bytes.NewReader(data)); err != nil {
