@@ -65,9 +65,9 @@ func NewCmdScan() *cmdutil.Command {
 			cmdutil.Bool("leaked", "treat the sources as public: fail on valid secrets, and print the commands that revoke them"),
 			cmdutil.Bool("strict", "exit with 1 if anything is skipped, including archives and parts of git's history"),
 			cmdutil.PasswordFile("password-file", "try the password in `FILE` on encrypted keys and PKCS#12 files"),
-			cmdutil.Bool("all", "also list the keys that the cluster does not manage"),
-			cmdutil.StringSlice("trusted", "with --all, count the keys in `SOURCE` as trusted by production"),
-			cmdutil.Bool("offline", "with --all, do not contact a cluster"),
+			cmdutil.Bool("all", "include the keys that the cluster does not manage"),
+			cmdutil.StringSlice("trusted", "treat the keys in `SOURCE` as trusted by production; requires --all"),
+			cmdutil.Bool("offline", "scan without a cluster; requires --all"),
 		},
 		Run: run,
 	}
