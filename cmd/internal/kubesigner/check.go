@@ -33,8 +33,11 @@ const (
 
 // checkAtStart fails if the configuration cannot work. An outage or a key that cannot sign at the
 // moment is no error, because kube-apiserver needs the public keys to start and to see revocations.
+// Neither is a refused credential, if the agent has started with this key before.
 func (a *Agent) checkAtStart(ctx context.Context) error {
-	a.maxTTL = a.loadMaxTTL()
+	saved := a.loadState()
+	a.maxTTL = saved.MaxTTL
+	a.identity.Principal = saved.Principal
 	timeout := checkTimeout
 	if a.maxTTL != 0 {
 		timeout = outageTimeout
@@ -51,6 +54,8 @@ func (a *Agent) checkAtStart(ctx context.Context) error {
 	switch {
 	case err == nil:
 		a.setMaxTTL(key.Policy.LongestTTL())
+	case isAccessRefused(err) && a.maxTTL != 0:
+		warnings = append(warnings, refusalWarning(err))
 	case statusOf(err) != statusUnavailable:
 		return err
 	case a.maxTTL == 0:
@@ -93,9 +98,15 @@ func (a *Agent) checkSigning(ctx context.Context, key *wire.Key) (warnings []str
 // isMisconfigured reports whether an error of sign lasts until the agent's setup is corrected.
 func isMisconfigured(err error) bool {
 	if refusal, ok := errors.AsType[*wire.Error](err); ok {
-		return refusal.Code == wire.Denied || refusal.Code == wire.Unauthenticated || refusal.MayNeedNewerServer()
+		return isAccessRefused(err) || refusal.MayNeedNewerServer()
 	}
 	return statusOf(err) == statusFailedPrecondition
+}
+
+// isAccessRefused reports whether the agent's credential is invalid, or lacks permission.
+func isAccessRefused(err error) bool {
+	code := wire.CodeOf(err)
+	return code == wire.Unauthenticated || code == wire.Denied
 }
 
 func (a *Agent) checkPeriodically(ctx context.Context) {
@@ -121,6 +132,8 @@ func (a *Agent) checkAndLog(ctx context.Context, timeout time.Duration) {
 		return
 	case err == nil:
 		a.setMaxTTL(key.Policy.LongestTTL())
+	case isAccessRefused(err):
+		warnings = append(warnings, refusalWarning(err))
 	case statusOf(err) == statusUnavailable:
 		warnings = append(warnings, outageWarning(err))
 	default:
@@ -131,6 +144,10 @@ func (a *Agent) checkAndLog(ctx context.Context, timeout time.Duration) {
 
 func outageWarning(err error) string {
 	return "the cluster is unavailable, so existing tokens work but new ones cannot be signed: " + describe(err)
+}
+
+func refusalWarning(err error) string {
+	return "the cluster refuses the agent's credential, so existing tokens work but new ones cannot be signed: " + describe(err)
 }
 
 // check reads the agent's identity and its key. It fails if Kubernetes cannot use the key.
@@ -213,18 +230,19 @@ func (a *Agent) logWarnings(warnings []string) {
 
 // savedState is the content of the state file.
 type savedState struct {
-	Key    string                 `json:"key"`
-	MaxTTL lifecycle.Milliseconds `json:"max_ttl"`
+	Key       string                 `json:"key"`
+	MaxTTL    lifecycle.Milliseconds `json:"max_ttl"`
+	Principal string                 `json:"principal"` // the cluster does not report that of an expired token
 }
 
-// loadMaxTTL returns 0 unless a valid max_ttl was saved for this key.
-func (a *Agent) loadMaxTTL() lifecycle.Milliseconds {
+// loadState returns the zero value unless a valid max_ttl was saved for this key.
+func (a *Agent) loadState() savedState {
 	var saved savedState
 	text, err := os.ReadFile(a.stateFile)
 	if err != nil || json.Unmarshal(text, &saved) != nil || saved.Key != a.Key || saved.MaxTTL < minMaxTTL {
-		return 0
+		return savedState{}
 	}
-	return saved.MaxTTL
+	return saved
 }
 
 // setMaxTTL records the key's current max_ttl, for Metadata and for a start during an outage.
@@ -235,10 +253,11 @@ func (a *Agent) setMaxTTL(maxTTL lifecycle.Milliseconds) {
 		a.Log.Warn("max_ttl has changed; restart kube-apiserver, which reads it only when it starts", "key", a.Key, "old", a.maxTTL, "new", maxTTL)
 	}
 	a.maxTTL = maxTTL
-	if a.loadMaxTTL() == maxTTL {
+	state := savedState{Key: a.Key, MaxTTL: maxTTL, Principal: a.identity.Principal}
+	if a.loadState() == state {
 		return
 	}
-	text, err := json.Marshal(savedState{Key: a.Key, MaxTTL: maxTTL})
+	text, err := json.Marshal(state)
 	if err == nil {
 		err = osfile.AtomicWriter{Perm: 0o600, Sync: osfile.SyncIfSupported}.WriteFile(a.stateFile, text)
 	}

@@ -21,19 +21,17 @@ func wantMetadata(t *testing.T, a *Agent, maxTTL lifecycle.Milliseconds) {
 	}
 }
 
-// A saved max_ttl does not excuse a refusal.
+// A saved max_ttl does not excuse a key or a node that Kubernetes cannot use.
 func TestStartIsRefused(t *testing.T) {
 	for want, change := range map[string]func(*fakeCluster){
-		"needs a token key":    func(c *fakeCluster) { c.key.Purpose = lifecycle.ForArtifact },
-		"signs with EdDSA":     func(c *fakeCluster) { c.key.Alg = lifecycle.EdDSA },
-		"signs with PS256":     func(c *fakeCluster) { c.key.Versions[0].Alg = lifecycle.PS256 },
-		"do not include JWT":   func(c *fakeCluster) { c.key.Policy.Types = []string{"at+jwt"} },
-		"at least 10m":         func(c *fakeCluster) { c.key.Policy.MaxTTL = 599 * lifecycle.Second },
-		"header has x5t":       func(c *fakeCluster) { c.header = `{"alg":"ES256","kid":"v1","typ":"JWT","x5t":"x"}` },
-		"no such key":          func(c *fakeCluster) { c.err = wire.Errorf(wire.KeyNotFound, "no such key") },
-		"renew for PRINCIPAL":  func(c *fakeCluster) { c.err = wire.Errorf(wire.Unauthenticated, "it expired") },
-		"may read but not use": func(c *fakeCluster) { c.signErr = wire.Errorf(wire.Denied, "may read but not use") },
-		"upgrade every node":   func(c *fakeCluster) { c.signErr = wire.Errorf(wire.Malformed, `unknown field "payload"`) },
+		"needs a token key":  func(c *fakeCluster) { c.key.Purpose = lifecycle.ForArtifact },
+		"signs with EdDSA":   func(c *fakeCluster) { c.key.Alg = lifecycle.EdDSA },
+		"signs with PS256":   func(c *fakeCluster) { c.key.Versions[0].Alg = lifecycle.PS256 },
+		"do not include JWT": func(c *fakeCluster) { c.key.Policy.Types = []string{"at+jwt"} },
+		"at least 10m":       func(c *fakeCluster) { c.key.Policy.MaxTTL = 599 * lifecycle.Second },
+		"header has x5t":     func(c *fakeCluster) { c.header = `{"alg":"ES256","kid":"v1","typ":"JWT","x5t":"x"}` },
+		"no such key":        func(c *fakeCluster) { c.err = wire.Errorf(wire.KeyNotFound, "no such key") },
+		"upgrade every node": func(c *fakeCluster) { c.signErr = wire.Errorf(wire.Malformed, `unknown field "payload"`) },
 	} {
 		t.Run(want, func(t *testing.T) {
 			f := newFixture(t)
@@ -43,6 +41,52 @@ func TestStartIsRefused(t *testing.T) {
 			wantError(t, err, want)
 			if _, err := os.Lstat(filepath.Join(f.dir, socketName)); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("the socket remains: %v", err)
+			}
+		})
+	}
+}
+
+// After a reboot, kube-apiserver needs the agent to verify the tokens that are still valid.
+func TestStartWithRefusedCredential(t *testing.T) {
+	for name, tc := range map[string]struct {
+		err, signErr error
+		want         string
+	}{
+		"expired token":     {err: wire.Errorf(wire.Unauthenticated, "it expired"), want: "it expired; renew for apiserver"},
+		"no role":           {err: wire.Errorf(wire.Denied, "no role").WithHint("grant it"), want: "no role; grant it"},
+		"may read, not use": {signErr: wire.Errorf(wire.Denied, "no signer").WithHint("grant it"), want: "no signer; grant it"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			refuse := func() { f.cluster.err, f.cluster.signErr = tc.err, tc.signErr }
+			accept := func() { f.cluster.err, f.cluster.signErr = nil, nil }
+			wantRefusal := func(start string) {
+				t.Helper()
+				if _, err := f.start(); !isAccessRefused(err) {
+					t.Errorf("%s: got %v, want the cluster's refusal", start, err)
+				}
+			}
+
+			refuse()
+			wantRefusal("the first start")
+			wantRefusal("the start after a refused one")
+			accept()
+			f.mustStart()
+			refuse()
+			f.key = "other"
+			wantRefusal("the first start with another key")
+
+			f.key = "sa"
+			a := f.mustStart()
+			f.log.wantCount(t, "existing tokens work but new ones cannot be signed: "+tc.want, 1)
+			wantMetadata(t, a, 24*lifecycle.Hour)
+			wantKIDs(t, a.trusted.reload(), "v1")
+			_, err := a.handleSign(t.Context(), request{b64("{}")})
+			wantError(t, err, tc.want)
+
+			accept()
+			if _, err := a.handleSign(t.Context(), request{b64("{}")}); err != nil {
+				t.Errorf("with a new credential: %v", err)
 			}
 		})
 	}

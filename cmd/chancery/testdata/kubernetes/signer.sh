@@ -117,9 +117,14 @@ accepted escaped.jwt 'https://a.test/?b&c'
 create_token long.jwt '"expirationSeconds":31536000'
 has_lifetime long.jwt 86400
 
-echo '# The API token is replaced while both programs run.'
+echo '# Both programs start with an API token that the cluster rejects, and it is replaced while they run.'
 grep "credential expires at .* chancery token create apiserver --out FILE, and move FILE to agent.token" agent.log
 chancery token revoke "$(chancery auth whoami --token-file agent.token -o json | jq -r .token_id)"
+token_fails 'chancery token create apiserver'
+start_agent --trust sa.pub
+grep "refuses the agent's credential.* chancery token create apiserver --out FILE" agent.log
+start_apiserver --service-account-signing-endpoint="${dir}/kubernetes"
+accepted v1.jwt
 token_fails 'chancery token create apiserver'
 chancery token create apiserver --out new.token
 mv new.token agent.token

@@ -37,9 +37,9 @@ func NewCmdAgent() *cmdutil.Command {
 			becomes unreadable, its last keys stay trusted. To drop a file, restart the agent without it.
 
 			The agent saves max_ttl in DIR, so choose a directory that survives a reboot. Both programs
-			can then start while the cluster is down. Existing tokens work during an outage, but
-			new ones cannot be signed. The agent logs warnings for 10 days before its own API token
-			expires. You can replace the --token-file while it runs.`,
+			can then start while the cluster is down or refuses the agent's credential. Existing
+			tokens work meanwhile, but new ones cannot be signed. The agent logs warnings for 10 days
+			before its own API token expires. You can replace the --token-file while it runs.`,
 		Examples: []string{
 			"eval \"$(chancery agent --ssh people)\"",
 			"chancery agent --ssh people --login deploy --foreground --dir /run/user/1000/chancery",
