@@ -18,6 +18,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -55,6 +56,9 @@ type Agent struct {
 	listener   net.Listener
 	stateFile  string
 	failureLog *rate.Limiter // every kubelet retries during an outage
+	// signingWorks is set by a successful test token, and cleared by any failure. Until it is set, each
+	// check signs a test token, because the cluster may show a key to a caller that cannot sign with it.
+	signingWorks atomic.Bool
 
 	mu       sync.Mutex // guards the rest, and is never held during a request to the cluster
 	maxTTL   lifecycle.Milliseconds

@@ -99,6 +99,7 @@ type fakeCluster struct {
 	err      error // of every request
 	signErr  error
 	claims   string // if set, replaces the caller's
+	signed   int    // counts the tokens
 }
 
 func (c *fakeCluster) failure(ctx context.Context) error {
@@ -127,6 +128,7 @@ func (c *fakeCluster) SignJWT(ctx context.Context, _ string, req wire.JWTRequest
 	if c.claims != "" {
 		req.Payload = c.claims
 	}
+	c.signed++
 	input := b64(c.header) + "." + req.Payload
 	digest := sha256.Sum256([]byte(input))
 	r, s, err := ecdsa.Sign(rand.Reader, c.private, digest[:])

@@ -92,6 +92,7 @@ func (a *Agent) checkSigning(ctx context.Context, key *wire.Key) (warnings []str
 	if err != nil {
 		return []string{"cannot sign tokens at the moment: " + describe(err)}, nil
 	}
+	a.signingWorks.Store(true)
 	return nil, nil
 }
 
@@ -127,11 +128,20 @@ func (a *Agent) checkAndLog(ctx context.Context, timeout time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	key, warnings, err := a.check(limited)
+	if err != nil {
+		a.signingWorks.Store(false)
+	} else {
+		a.setMaxTTL(key.Policy.LongestTTL())
+		if !a.signingWorks.Load() {
+			var signWarnings []string
+			signWarnings, err = a.checkSigning(limited, key)
+			warnings = append(warnings, signWarnings...)
+		}
+	}
 	switch {
 	case ctx.Err() != nil:
 		return
 	case err == nil:
-		a.setMaxTTL(key.Policy.LongestTTL())
 	case isAccessRefused(err):
 		warnings = append(warnings, refusalWarning(err))
 	case statusOf(err) == statusUnavailable:

@@ -148,6 +148,45 @@ func TestStartDuringOutage(t *testing.T) {
 	}
 }
 
+// Reading the key does not show that the agent can sign with it.
+func TestRecoveryNeedsSignature(t *testing.T) {
+	const recovered = "have no warnings"
+	for name, fail := range map[string]func(*fixture, *Agent) *Agent{
+		"at the start": func(f *fixture, _ *Agent) *Agent { return f.mustStart() },
+		"after an outage": func(f *fixture, a *Agent) *Agent {
+			f.cluster.err = &client.Unavailable{}
+			a.checkAndLog(f.t.Context(), checkTimeout)
+			f.cluster.err = nil
+			return a
+		},
+		"after a request": func(f *fixture, a *Agent) *Agent {
+			_, err := a.handleSign(f.t.Context(), request{b64("{}")})
+			wantError(f.t, err, "test refusal")
+			return a
+		},
+	} {
+		for _, code := range []wire.Code{wire.NoActiveVersion, wire.Denied} {
+			t.Run(name+"/"+string(code), func(t *testing.T) {
+				f := newFixture(t)
+				a := f.mustStart()
+				f.cluster.signErr = wire.Errorf(code, "test refusal")
+				a = fail(f, a)
+				a.checkAndLog(t.Context(), checkTimeout)
+				f.log.wantCount(t, recovered, 0)
+
+				f.cluster.signErr = nil
+				before := f.cluster.signed
+				a.checkAndLog(t.Context(), checkTimeout)
+				a.checkAndLog(t.Context(), checkTimeout)
+				f.log.wantCount(t, recovered, 1)
+				if got := f.cluster.signed - before; got != 1 {
+					t.Errorf("%d test tokens were signed, want 1", got)
+				}
+			})
+		}
+	}
+}
+
 func TestMaxTTLChanges(t *testing.T) {
 	f := newFixture(t)
 	a := f.mustStart()

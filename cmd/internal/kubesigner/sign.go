@@ -39,6 +39,7 @@ func (a *Agent) handleSign(ctx context.Context, req request) ([]byte, error) {
 		err = a.checkTrusted(signed)
 	}
 	if err != nil {
+		a.signingWorks.Store(false)
 		a.logSignFailure(err)
 		return nil, &statusError{statusOf(err), errors.New(describe(err))}
 	}
