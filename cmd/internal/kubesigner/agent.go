@@ -82,6 +82,9 @@ func New(config Config) (*Agent, error) {
 
 // Listen implements agent.Surface.
 func (a *Agent) Listen(ctx context.Context, dir string) ([]agent.Variable, error) {
+	if err := checkOwner(dir); err != nil {
+		return nil, err
+	}
 	socket := filepath.Join(dir, socketName)
 	listener, err := listen(ctx, socket)
 	if err != nil {

@@ -315,12 +315,28 @@ func TestSocketAfterCrash(t *testing.T) {
 
 func TestUnusableSocket(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.newAgent().Listen(t.Context(), filepath.Join(f.dir, strings.Repeat("d", 100)))
+	long := filepath.Join(f.dir, strings.Repeat("d", 100))
+	if err := os.Mkdir(long, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	_, err := f.newAgent().Listen(t.Context(), long)
 	wantError(t, err, "choose a shorter --dir")
 
 	writeFile(t, filepath.Join(f.dir, socketName), "a user's file")
 	_, err = f.newAgent().Listen(t.Context(), f.dir)
 	wantError(t, err, "is not a socket")
+}
+
+func TestDirectoryOfAnotherUser(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can enter another user's private directory")
+	}
+	f := newFixture(t)
+	if err := os.Chown(f.dir, 12345, -1); err != nil {
+		t.Fatal(err)
+	}
+	_, err := f.newAgent().Listen(t.Context(), f.dir)
+	wantError(t, err, "belongs to user 12345")
 }
 
 func TestSharedDirectory(t *testing.T) {
