@@ -353,6 +353,36 @@ func TestSlowReloadDoesNotDelayNextWrite(t *testing.T) {
 	})
 }
 
+// Each repair causes another run of a slow --exec, so the runs never end.
+func TestRepairsDuringReloadRetractReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		a.encode = encodeJWKS
+		a.files.reload = func(ctx context.Context) error {
+			sleepUntil(ctx, time.Now().Add(a.every+time.Second))
+			return nil
+		}
+		a.reloadInBackground(t.Context())
+		go a.reporter.run(t.Context())
+		a.poll("a")
+		a.after(time.Minute, 1)
+
+		for range 6 {
+			if err := os.WriteFile(a.files.out, []byte("a revoked key"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			a.poll("a")
+			time.Sleep(a.every)
+		}
+		if report := a.after(0, 2); report.Probe == nil || report.Probe.Inconclusive == "" {
+			t.Errorf("the report was not retracted: %+v", report)
+		}
+		if report := a.after(time.Minute, 3); report.Probe != nil {
+			t.Errorf("the repaired file was not reported: %+v", report)
+		}
+	})
+}
+
 func TestFleetSpacesSampleRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAgent(t)

@@ -58,7 +58,8 @@ type installer struct {
 	mu         sync.Mutex
 	reloading  bool      // a reload is running in the background
 	superseded bool      // the files were written after that reload began
-	reloaded   sync.Cond // signals the end of reloading
+	contested  bool      // another process changed a file during a reload, and none has succeeded since
+	reloaded   sync.Cond // signals a change of reloading or contested
 	announce   func()    // called once, when the verifier has loaded contents; may be nil
 
 	contents contents
@@ -224,7 +225,7 @@ func (in *installer) finishReload(err error) error {
 }
 
 func (in *installer) markLoaded() {
-	in.pending, in.altered = false, false
+	in.pending, in.altered, in.contested = false, false, false
 	in.contents.generation++
 	in.announceLoaded()
 }
@@ -236,18 +237,13 @@ func (in *installer) announceLoaded() {
 	}
 }
 
-// lockAfterReload locks mu when no reload is running.
-func (in *installer) lockAfterReload() {
+// wait returns when no reload is running.
+func (in *installer) wait() {
 	in.mu.Lock()
+	defer in.mu.Unlock()
 	for in.reloading {
 		in.reloaded.Wait()
 	}
-}
-
-// wait returns when no reload is running.
-func (in *installer) wait() {
-	in.lockAfterReload()
-	in.mu.Unlock()
 }
 
 func (in *installer) write(f *managedFile) error {
@@ -255,6 +251,10 @@ func (in *installer) write(f *managedFile) error {
 		if f.written {
 			in.log.Warn("another process has changed the file; restoring it", "file", f.path)
 			in.altered = true
+			if in.reloading {
+				in.contested = true
+				in.reloaded.Broadcast()
+			}
 		}
 		if err := f.write(f.path, f.text); err != nil {
 			return err
@@ -274,8 +274,12 @@ func (in *installer) notify() {
 
 // loaded returns what the verifier has loaded, or errNotInstalled or errAltered.
 func (in *installer) loaded() (contents, error) {
-	in.lockAfterReload()
+	in.mu.Lock()
 	defer in.mu.Unlock()
+	// Each repair causes another reload, so waiting for a contested file could delay the retraction forever.
+	for in.reloading && !in.contested {
+		in.reloaded.Wait()
+	}
 	c := in.contents
 	if in.pending && in.altered {
 		return contents{}, errAltered
