@@ -383,6 +383,50 @@ func TestRepairsDuringReloadRetractReport(t *testing.T) {
 	})
 }
 
+// The command would load the older file, or one that another process has written.
+func TestNoReloadAfterFailedWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		var runs int
+		a.files.reload = func(context.Context) error {
+			a.locked(func() { runs++ })
+			time.Sleep(time.Second)
+			return nil
+		}
+		a.reloadInBackground(t.Context())
+		go a.reporter.run(t.Context())
+		wantRuns := func(want int) {
+			t.Helper()
+			a.locked(func() {
+				if runs != want {
+					t.Errorf("%d runs, want %d", runs, want)
+				}
+			})
+		}
+
+		a.mustInstall(1)
+		synctest.Wait()
+		a.files.file(a.files.out).write = func(string, []byte) error { return errors.New("disk full") }
+		if err := a.install(2); err == nil {
+			t.Fatal("the write did not fail")
+		}
+		time.Sleep(time.Minute)
+		wantRuns(1)
+		if _, err := a.files.loaded(); err == nil {
+			t.Error("the file that was not written counts as loaded")
+		}
+
+		a.files.file(a.files.out).write = cmdutil.ReplacePublicFile
+		if err := a.files.retry(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := a.files.loaded(); err != nil || got.lists != "2" {
+			t.Errorf("after the retry, loaded = %q, %v", got.lists, err)
+		}
+		wantRuns(2)
+	})
+}
+
 func TestFleetSpacesSampleRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAgent(t)

@@ -58,6 +58,7 @@ type installer struct {
 	mu         sync.Mutex
 	reloading  bool      // a reload is running in the background
 	superseded bool      // the files were written after that reload began
+	reloadDue  bool      // the last write succeeded, and no reload has begun since
 	contested  bool      // another process changed a file during a reload, and none has succeeded since
 	reloaded   sync.Cond // signals a change of reloading or contested
 	announce   func()    // called once, when the verifier has loaded contents; may be nil
@@ -166,7 +167,8 @@ func (f *managedFile) differs() bool {
 }
 
 func (in *installer) install(ctx context.Context) (err error) {
-	in.staged, in.pending, in.superseded = false, true, true
+	in.staged, in.pending = false, true
+	in.superseded, in.reloadDue = true, false
 	defer in.notify()
 	for _, f := range in.files {
 		err = errors.Join(err, in.write(f)) // one failure must not leave a revoked key in another file
@@ -183,9 +185,12 @@ func (in *installer) install(ctx context.Context) (err error) {
 	case in.file(in.out) == nil: // the verifier cannot load it yet
 	case in.reloadFailed == nil:
 		return in.finishReload(in.reload(ctx))
-	case !in.reloading:
-		in.reloading = true
-		go in.reloadInBackground(ctx)
+	default:
+		in.reloadDue = true
+		if !in.reloading {
+			in.reloading = true
+			go in.reloadInBackground(ctx)
+		}
 	}
 	return nil
 }
@@ -195,8 +200,8 @@ func (in *installer) install(ctx context.Context) (err error) {
 func (in *installer) reloadInBackground(ctx context.Context) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for in.superseded && ctx.Err() == nil {
-		in.superseded = false
+	for in.reloadDue && ctx.Err() == nil {
+		in.superseded, in.reloadDue = false, false
 		in.mu.Unlock()
 		err := in.reload(ctx)
 		in.mu.Lock()
