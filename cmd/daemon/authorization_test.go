@@ -29,6 +29,7 @@ func TestAuthorization(t *testing.T) {
 		t.Run("console", f.consoleMatrix(t).run)
 		t.Run("ssh-agent", f.sshAgentMatrix().run)
 		t.Run("p11-kit", f.p11kitMatrix().run)
+		t.Run("kubernetes", func(t *testing.T) { f.kubernetesMatrix(t).run(t) })
 		t.Run("admin socket", f.adminSocketMatrix().run)
 		t.Run("migration", func(t *testing.T) { f.migrationMatrix(t).run(t) })
 		t.Run("renewal", f.renewalMatrix().run)

@@ -13,10 +13,12 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -137,11 +139,7 @@ func (a *Agent) Serve(ctx context.Context) error {
 
 	// There are no timeouts: kube-apiserver keeps one connection open, and only this user can connect.
 	server := &http.Server{
-		Handler: grpcHandler{
-			signPath:      a.handleSign,
-			fetchKeysPath: a.handleFetchKeys,
-			metadataPath:  a.handleMetadata,
-		},
+		Handler:   a.handler(),
 		Protocols: new(http.Protocols),
 		ErrorLog:  slog.NewLogLogger(a.Log.Handler(), slog.LevelError),
 	}
@@ -156,6 +154,17 @@ func (a *Agent) Serve(ctx context.Context) error {
 	}
 	return nil
 }
+
+func (a *Agent) handler() grpcHandler {
+	return grpcHandler{
+		signPath:      a.handleSign,
+		fetchKeysPath: a.handleFetchKeys,
+		metadataPath:  a.handleMetadata,
+	}
+}
+
+// Methods returns the paths of the gRPC methods that the agent serves.
+func Methods() []string { return slices.Sorted(maps.Keys(new(Agent).handler())) }
 
 // handleFetchKeys never fails, because kube-apiserver would keep its old keys. It sends no request
 // to the cluster, because any token with an unknown kid makes kube-apiserver call it.
