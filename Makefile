@@ -331,11 +331,11 @@ clients-verifiers: build # revocation: the verifier guide's eight servers, and A
 	CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags clients -count=1 -v -exec $(CURDIR)/scripts/test/loopback-only -run '^TestRecipes$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration/verifiers
 
 .PHONY: clients-cosign
-clients-cosign: build # cosign signs and verifies a blob through its plugin, at each node and with one down
+clients-cosign: build # cosign signs through its plugin, and with a job's ten-minute certificate, with only loopback
 	@scripts/deps
 	go vet -tags extended,clients ./cmd/chancery
-	@cosign=$$(scripts/test/client-program cosign 3.1.3 github.com/sigstore/cosign/v3/cmd/cosign) && \
-	  COSIGN=$$cosign CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags extended,clients -vet=off -count=1 -run 'TestCosign$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+	@cosign=$$(scripts/test/client-program cosign 3.1.3 github.com/sigstore/cosign/v3/cmd/cosign) && COSIGN=$$cosign CHANCERY_PROGRAM=$(CURDIR)/bin/chancery \
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestCosign' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 # Of lego, version 4 is tried as a program and version 5 as a library.
 .PHONY: clients-acme

@@ -103,7 +103,7 @@ func runPages(t *testing.T, include func(page string) bool) {
 		}
 		name := filepath.Base(path)
 		runbook := filepath.Base(filepath.Dir(path)) == "operations" // see TestRunbooks
-		hasOwnTest := name == readmePage || name == caMigrationPage || name == publishingPage || name == estPage || name == independentSitePage
+		hasOwnTest := name == readmePage || name == caMigrationPage || name == publishingPage || name == estPage || name == keylessPage || name == independentSitePage
 		if len(steps) == 0 || runbook || hasOwnTest || !include(name) {
 			continue
 		}
@@ -136,6 +136,9 @@ const caMigrationPage = "ca-migration.md"
 
 // estPage is run by TestESTWithStrongSwan.
 const estPage = "est.md"
+
+// keylessPage is run by TestCosignKeyless.
+const keylessPage = "keyless-signing.md"
 
 // publishingPage is run by TestToolsPublishToS3 and TestKubernetesPublishToConfigMap.
 const publishingPage = "publishing.md"
