@@ -68,3 +68,9 @@ func TestToolsJavaFiles(t *testing.T) {
 func TestToolsBehindNginx(t *testing.T) {
 	startTools(t).runToolScript("nginx", "nginx.sh")
 }
+
+// TestToolsInventory needs only Debian's programs.
+func TestToolsInventory(t *testing.T) {
+	requireLoopbackOnly(t, "clients-tools")
+	startACME(t).runToolScript("scan", "inventory.sh")
+}
