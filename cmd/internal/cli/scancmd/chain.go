@@ -6,14 +6,17 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -45,10 +48,12 @@ type certificateSet struct {
 	unparsed []*certificate
 	bytes    int
 	checks   int // of signatures
+
+	trustedCAs map[string]bool // the foldName of each trusted CA, and of the CAs below it
 }
 
 func newCertificateSet() certificateSet {
-	return certificateSet{byHash: map[[sha256.Size]byte]*certificate{}, byIssuer: map[string][]*certificate{}}
+	return certificateSet{byHash: map[[sha256.Size]byte]*certificate{}, byIssuer: map[string][]*certificate{}, trustedCAs: map[string]bool{}}
 }
 
 // foldName ignores letter case and string types, as OpenSSL does when it searches for an issuer.
@@ -143,21 +148,55 @@ func (inv *inventory) trustThroughCAs() {
 			}
 		}
 	}
-	hasAnchor := false
 	for _, c := range set.x509 {
 		if len(c.key.directTrust()) > 0 {
-			hasAnchor = true
 			inv.descend(c)
 		}
 	}
+	inv.reportUnparsed()
+	inv.notePrivateIssuers()
+}
+
+// reportUnparsed handles the certificates that crypto/x509 rejects, and that other verifiers may accept.
+// If one names a trusted CA as its issuer, it is unverified, as are all certificates below it.
+func (inv *inventory) reportUnparsed() {
+	set := &inv.certificates
+	below := maps.Clone(set.byIssuer)
+	var queue []*certificate
 	for _, c := range set.unparsed {
 		if c.trusted {
 			inv.gaps = append(inv.gaps, skipped{place: c.at, Trusted: true, Reason: "a certificate is malformed, so the certificates that it has issued are not recognized"})
-		} else if hasAnchor {
-			c.key.unverified = &c.at
+			continue
+		}
+		issuer, _ := c.foldedNames()
+		below[issuer] = append(below[issuer], c)
+		mayBeAnyCA := issuer == "" && len(set.trustedCAs) > 0
+		if set.trustedCAs[issuer] || mayBeAnyCA {
+			queue = append(queue, c)
 		}
 	}
-	inv.notePrivateIssuers()
+	for ; len(queue) > 0; queue = queue[1:] {
+		c := queue[0]
+		c.key.unverified = &c.at
+		_, subject := c.foldedNames()
+		queue = append(queue, below[subject]...)
+		delete(below, subject)
+	}
+}
+
+// foldedNames returns the foldName of c's issuer and subject, or "" for a malformed name.
+func (c *certificate) foldedNames() (issuer, subject string) {
+	fold := func(der []byte) string {
+		var sequence pkix.RDNSequence
+		if _, err := asn1.Unmarshal(der, &sequence); err != nil {
+			return ""
+		}
+		var name pkix.Name
+		name.FillFromRDNSequence(&sequence)
+		return foldName(name)
+	}
+	facts, _ := lifecycle.ReadCertificate(c.der) // the scanner has read it
+	return fold(facts.Issuer), fold(facts.Subject)
 }
 
 // trustThrough gives key the trust of a CA. A certificate that is not valid yet counts, because it will be.
@@ -212,7 +251,9 @@ func (inv *inventory) descend(anchor *certificate) {
 		if parent.Version == 3 && !parent.IsCA {
 			continue
 		}
-		for _, c := range inv.certificates.byIssuer[foldName(parent.Subject)] {
+		issuer := foldName(parent.Subject)
+		inv.certificates.trustedCAs[issuer] = true
+		for _, c := range inv.certificates.byIssuer[issuer] {
 			if !inv.spend(len(above.certs), c) {
 				return
 			}

@@ -270,7 +270,7 @@ func (inv *inventory) result() []*keyPair {
 			key.Note = ""
 		}
 		if key.Status == statusPrivate && key.unverified != nil {
-			inv.skip(*key.unverified, "a trusted CA may have issued this certificate for a private key, but its algorithm or encoding is not supported; check it with openssl verify")
+			inv.skip(*key.unverified, "a trusted CA may have issued this certificate for a private key, but its chain has an unsupported algorithm or encoding; check it with openssl verify")
 		}
 		if key.Status == statusTrusted && key.locked != nil {
 			inv.skip(*key.locked, fmt.Sprintf("%s trusts this locked private key, so only its password protects it; replace it", key.TrustedBy[0].place))

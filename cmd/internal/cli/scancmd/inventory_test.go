@@ -407,6 +407,33 @@ func TestUncheckedSecretsFail(t *testing.T) {
 	}
 }
 
+func TestMalformedCertificate(t *testing.T) {
+	keyUsage := asn1.ObjectIdentifier{2, 5, 29, 15}
+	malformedPEM := func(id, issuer identity) string {
+		template := *id.cert
+		template.ExtraExtensions = []pkix.Extension{{Id: keyUsage, Value: asn1.NullBytes}}
+		return armor("CERTIFICATE", must(x509.CreateCertificate(rand.Reader, &template, issuer.cert, id.key.Public(), issuer.key)))
+	}
+	ca, other := newRoot("corp"), newRoot("other")
+	issuing := ca.issue("issuing", asCA)
+	leaf, foreign := issuing.issue("web"), other.issue("web")
+	for _, test := range []struct {
+		name, repo string
+		code       int
+	}{
+		{"of another CA", foreign.keyPEM() + malformedPEM(foreign, other), 0},
+		{"below a trusted CA", leaf.keyPEM() + malformedPEM(leaf, issuing) + issuing.certPEM(), 1},
+		{"in the middle of a chain", leaf.keyPEM() + leaf.certPEM() + malformedPEM(issuing, ca), 1},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			writeFiles(t, map[string]string{"repo": test.repo, "prod": ca.certPEM()})
+			if inv := scanOffline(t, test.code, "--leaked repo --trusted prod"); len(inv.Skipped) != test.code {
+				t.Errorf("skipped %+v", inv.Skipped)
+			}
+		})
+	}
+}
+
 func TestFIDOKeysStayApart(t *testing.T) {
 	line := func(seed byte) string {
 		blob := ssh.Marshal(struct{ Type, Key, Application string }{ssh.KeyAlgoSKED25519, strings.Repeat(string(seed), ed25519.PublicKeySize), "ssh:"})
