@@ -61,3 +61,11 @@ check_hook() {
 	git add site.token
 	refused 'leaked and still valid' commit 'add the token again'
 }
+
+create_inventory_files() {
+	mkdir -p app/deploy app/testdata prod
+	ssh-keygen -q -t ed25519 -N '' -f app/deploy/id_ed25519
+	mv app/deploy/id_ed25519.pub prod/authorized_keys
+	openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out app/testdata/server.key
+	openssl req -x509 -newkey ed25519 -nodes -keyout /dev/null -subj /CN=corp -out prod/ca.pem
+}

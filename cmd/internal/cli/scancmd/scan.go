@@ -50,14 +50,16 @@ func NewCmdScan() *cmdutil.Command {
 			key in an archive within a directory, and an OpenPGP private key.
 
 			With --all, it also lists the key pairs that the cluster does not manage, and compares
-			them with the --trusted sources. A key is exposed if a SOURCE has its private key, and
-			a trusted source has its public key, or the CA of an unexpired certificate for it. With
-			--leaked, that gives exit code 5. Other keys are private, trusted or public. A trusted
-			source that is unreadable or has no key gives 1. -o cyclonedx prints these keys as a
-			cryptographic bill of materials.`,
+			them with the --trusted sources, which have the same forms as a SOURCE. A key is exposed
+			if a SOURCE has its private key, and a trusted source has its public key or the CA of a
+			valid certificate for it. With --leaked, that gives exit code 5. A key that is only
+			private may still be trusted somewhere else. A trusted source that is unreadable or has
+			no key gives 1, as does a private key of an unsupported type, such as OpenPGP or DSA.
+			-o cyclonedx prints the key pairs as a cryptographic bill of materials.`,
 		Examples: []string{
 			"chancery scan --leaked --strict . backup.tgz",
 			"chancery scan /etc /opt/app tls://web.example.com:443",
+			"chancery scan --all --offline /opt/app image.tar",
 			"chancery scan --all --offline --leaked repo --trusted prod/authorized_keys",
 		},
 		ExtraFormats: []string{formatCycloneDX},
