@@ -3,6 +3,7 @@ package scancmd
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -59,6 +60,9 @@ func (r report) printInventory(s *cmdutil.Session, summary *output.Summary) erro
 	return nil
 }
 
+// longWord matches a path or URL in prose, which may get lines of its own.
+var longWord = regexp.MustCompile(` (\S{32,}) ?`)
+
 // fitScreen returns the first lines, as many as fit on a screen beside the rest of the output.
 func fitScreen(lines []string, width int, text string, warnings []string, summary *output.Summary) []string {
 	const wrapMargin = 6 // prose is indented, and breaks between words
@@ -79,10 +83,10 @@ func fitScreen(lines []string, width int, text string, warnings []string, summar
 		prose = append(prose, summary.Next.Label+": "+summary.Next.Command)
 	}
 	const countLines = 1
-	room := screenLines - countLines - height(text, 0) - height(strings.Join(prose, "\n"), wrapMargin)
+	room := screenLines - countLines - height(text, 0) - height(longWord.ReplaceAllString(strings.Join(prose, "\n"), "\n$1\n"), wrapMargin)
 	for i, line := range lines {
 		room -= height(line, 0)
-		if i == maxShownPrivate || (room < 0 && i > 0) {
+		if i == maxShownPrivate || room < 0 {
 			return lines[:i]
 		}
 	}
@@ -178,16 +182,19 @@ func (r report) inventorySummary(passed, offline bool) *output.Summary {
 	if passed && exposed+private+len(r.Skipped)+len(r.Warnings) == 0 {
 		sum.Status = output.Done
 	}
-	shown := slices.Clone(r.Skipped)
-	slices.SortStableFunc(shown, func(a, b skipped) int { return cmp.Compare(b.urgency(), a.urgency()) })
+	shown := r.Skipped
 	if len(shown) > maxShownSkipped {
-		shown = shown[:1]
+		shown = nil
+		// A gap in a trusted source affects the status of every key.
+		if i := slices.IndexFunc(r.Skipped, func(s skipped) bool { return s.Trusted }); i >= 0 {
+			shown = r.Skipped[i : i+1]
+		}
 	}
 	for _, skip := range shown {
 		sum.Messages = append(sum.Messages, output.Message{Status: output.Warning, Text: skip.String()})
 	}
-	if more := len(r.Skipped) - len(shown); more > 0 {
-		sum.Warn(fmt.Sprintf("Skipped %d more; %s.", more, listAllInAFormat))
+	if len(shown) < len(r.Skipped) {
+		sum.Warn(fmt.Sprintf("Skipped %d files or keys; %s.", len(r.Skipped), listAllInAFormat))
 	}
 	sum.Note("Compared with " + r.Compared.String() + ".")
 	sum.Note("Not searched: " + strings.Join(r.NotSearched, "; ") + ".")
@@ -195,17 +202,6 @@ func (r report) inventorySummary(passed, offline bool) *output.Summary {
 		sum.Next = output.Step{Label: "To manage a key that is in use", Command: "chancery key import --help"}
 	}
 	return sum
-}
-
-// urgency orders what was skipped: a gap in a trusted source affects the status of every key.
-func (s skipped) urgency() int {
-	switch {
-	case s.Trusted:
-		return 2
-	case s.StrictOnly:
-		return 0
-	}
-	return 1
 }
 
 // places returns all places of k, those of its private key first.

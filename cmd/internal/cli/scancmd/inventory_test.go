@@ -514,10 +514,13 @@ func TestInventoryFitsOneScreen(t *testing.T) {
 		files[fmt.Sprint("long/", strings.Repeat("x", 80), i)] = newIdentity().keyPEM()
 		files[fmt.Sprint("long/archive", i)] = "\xfd7zXZ\x00"
 	}
+	for i := range 3 {
+		files[fmt.Sprint("few/", strings.Repeat("x", 70), i)] = "\xfd7zXZ\x00"
+	}
 	files["long/leaked"], files["prod"] = leaked.keyPEM(), leaked.sshLine()
 	writeFiles(t, files)
 	t.Setenv("COLUMNS", "80")
-	for _, source := range []string{"short", "long"} {
+	for _, source := range []string{"short", "long", "short few", "long --trusted missing"} {
 		got := clitest.Run(t, noCluster(t), "scan --all --offline --leaked --trusted prod -o text "+source)
 		height := 0
 		for line := range strings.Lines(got.Stdout + got.Stderr) {
@@ -528,6 +531,9 @@ func TestInventoryFitsOneScreen(t *testing.T) {
 		}
 		if shown := strings.Count(got.Stdout, "private  "); source == "short" && shown != 10 {
 			t.Errorf("it shows %d keys", shown)
+		}
+		if strings.HasSuffix(source, "missing") && !strings.Contains(got.Stderr, "the trusted source missing") {
+			t.Errorf("other skipped files hide the trusted source:\n%s", got.Stderr)
 		}
 	}
 	if got := clitest.Run(t, noCluster(t), "scan --all --offline short"); strings.Count(got.Stdout, "private  ") != 30 || !strings.Contains(got.Stderr, "no trusted source") {
