@@ -414,6 +414,7 @@ clients-typescript: build ## a generated TypeScript client compiles, and creates
 .PHONY: clients-tools
 clients-tools: # signing tools from Debian and conda-forge, rclone, and ACME clients behind nginx, with only loopback
 	@scripts/deps
+	@scripts/deps zip:zip
 	@scripts/test/deps-clients
 	@prefix=$$(scripts/test/conda-tools) && s3=$$(scripts/test/conda-tools s3 rclone=1.73) && CONDA_TOOLS=$$prefix S3_TOOLS=$$s3 \
 	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestTools' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery

@@ -135,11 +135,11 @@ func TestJWTPayload(t *testing.T) {
 			t.Errorf("verify = %+v", v)
 		}
 	}
-	refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload, Claims: json.RawMessage(`{}`)}), wire.Invalid)
-	refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload, TTL: lifecycle.Minute}), wire.Invalid)
-	refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload, Type: "other"}), wire.ClaimsRefused)
-	refused(t, n.ask("signer", "POST", path, `{"payload":""}`), wire.Invalid)
+	_ = refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload, Claims: json.RawMessage(`{}`)}), wire.Invalid)
+	_ = refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload, TTL: lifecycle.Minute}), wire.Invalid)
+	_ = refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload, Type: "other"}), wire.ClaimsRefused)
+	_ = refused(t, n.ask("signer", "POST", path, `{"payload":""}`), wire.Invalid)
 
 	get[wire.Operation](t, n.ask("admin", "POST", wire.Path(wire.PathRevoke, "ci-tokens"), wire.Revoke{Reason: lifecycle.KeyCompromise}))
-	refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload}), wire.KeyRevoked)
+	_ = refused(t, n.ask("signer", "POST", path, wire.JWTRequest{Payload: payload}), wire.KeyRevoked)
 }
