@@ -49,6 +49,8 @@ type certificateSet struct {
 	bytes    int
 	checks   int // of signatures
 
+	hasRevoked bool // an unexpired certificate was left out, because the cluster has revoked it
+
 	trustedCAs map[string]bool // the foldName of each trusted CA, and of the CAs below it
 }
 
@@ -86,7 +88,11 @@ func (inv *inventory) addCertificate(key *keyPair, f *find) {
 // readCertificate describes and indexes a new certificate. It returns nil if that can give no trust.
 func (inv *inventory) readCertificate(key *keyPair, f *find) *certificate {
 	set, c := &inv.certificates, &certificate{key: key, at: f.at, der: f.X509}
-	usable := !f.revoked && !inv.hasExpired(f.notAfter)
+	expired := inv.hasExpired(f.notAfter)
+	usable := !f.revoked && !expired
+	if f.revoked && !expired {
+		set.hasRevoked = true
+	}
 	if f.SSHCertificate != nil {
 		parsed, _ := userinput.ParseSSHKey(f.SSHCertificate) // the scanner has parsed it
 		cert, ok := parsed.(*ssh.Certificate)

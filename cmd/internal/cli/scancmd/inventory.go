@@ -308,7 +308,10 @@ func (m *matcher) reportInventory(trusted []string) {
 		r.Compared.Limits = append(r.Compared.Limits, "a key is matched to its CA only if its certificate chain was found too")
 	}
 	if slices.ContainsFunc(trusted, func(source string) bool { return strings.HasPrefix(strings.ToLower(source), "tls://") }) {
-		r.Compared.Limits = append(r.Compared.Limits, "a TLS server shows only one of its certificates")
+		r.Compared.Limits = append(r.Compared.Limits, "a TLS server shows only one of its certificates, and not the CAs of its clients")
+	}
+	if len(trusted) > 0 && inv.certificates.hasRevoked {
+		r.Compared.Limits = append(r.Compared.Limits, "this cluster's revoked certificates count as untrusted, but a server without its CRL or KRL accepts them")
 	}
 	r.NotSearched = append(r.NotSearched, "other key formats, such as age and XML")
 	if m.offline {

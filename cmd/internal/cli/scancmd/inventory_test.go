@@ -21,7 +21,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
-	"log"
+	"log/slog"
 	"math/big"
 	"net/http"
 	"net/http/httptest"
@@ -39,6 +39,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
 	"github.com/chancery-project/chancery/cmd/internal/cli/root"
 	"github.com/chancery-project/chancery/fsm/compose"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -129,6 +130,7 @@ type inventory struct {
 	report
 	Keys     []foundKey
 	Warnings []string
+	Compared struct{ Limits []string }
 }
 
 // find returns the zero value if the key is not listed.
@@ -366,7 +368,7 @@ func TestTrustedServer(t *testing.T) {
 	issuing, unrelated, lookAlike := ca.issue("issuing", asCA), newRoot("unrelated"), newRoot("issuing")
 	web := issuing.issue("web")
 	server := httptest.NewUnstartedServer(nil)
-	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{{PrivateKey: web.key, Certificate: [][]byte{web.cert.Raw, unrelated.cert.Raw, ca.cert.Raw, lookAlike.cert.Raw, issuing.cert.Raw}}}}
 	server.StartTLS()
 	defer server.Close()
@@ -468,6 +470,29 @@ func TestInventoryWithCluster(t *testing.T) {
 	}
 	if inv := scanAll(t, restricted, 0, "repo"); len(inv.Warnings) != 1 {
 		t.Errorf("restricted roles give %+v", inv)
+	}
+}
+
+func TestRevokedCertificateOfAPrivateKey(t *testing.T) {
+	ca, leaked := newRoot("corp"), newIdentity()
+	certified := leaked.certified("web", &ca)
+	sshCertificate := ssh.MarshalAuthorizedKey(leaked.sshCertificate(ca, -time.Hour, time.Hour))
+	writeFiles(t, map[string]string{"x509": certified.keyPEM() + certified.certPEM(), "ssh": leaked.keyPEM() + string(sshCertificate), "prod": ca.certPEM()})
+
+	// Revoking the key in the cluster has no effect on another CA's certificates.
+	compromised := wire.Match{Query: leaked.hash(), Type: wire.MatchCertificate, Status: wire.MatchRevoked, Name: "dev", ID: "01"}
+	for _, source := range []string{"x509", "ssh"} {
+		if inv := scanAll(t, node(t, new([]string), compromised), 5, source+" --trusted prod"); inv.find(leaked).Status != "exposed" {
+			t.Errorf("another CA's %s certificate gives %+v", source, inv)
+		}
+	}
+
+	issuer := wire.Match{Query: fmt.Sprintf("%x", sha256.Sum256(ca.cert.RawSubject)), Type: wire.MatchIssuer, Status: wire.MatchGood, ID: "kid", PublicKey: ca.spki()}
+	revoked := compromised
+	revoked.Query = "kid:" + string(lifecycle.NewRawSerial(certified.cert.SerialNumber.Bytes()))
+	inv := scanAll(t, node(t, new([]string), issuer, revoked), 5, "x509 --trusted prod")
+	if inv.find(leaked).Status == "exposed" || !strings.Contains(strings.Join(inv.Compared.Limits, "\n"), "without its CRL") {
+		t.Errorf("the cluster's own revoked certificate gives %+v", inv)
 	}
 }
 

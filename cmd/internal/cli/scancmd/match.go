@@ -46,7 +46,7 @@ type find struct {
 	serial    lifecycle.RawSerial // of a certificate
 	notAfter  time.Time           // of a certificate; zero if it never expires
 	signed    string              // KID:SERIAL, once a CA of ours has proved to be its issuer
-	revoked   bool                // the cluster reports it as revoked or withdrawn
+	revoked   bool                // a CA of ours has issued this certificate, and it is revoked or withdrawn
 }
 
 // A matcher looks finds up in batches, and retains only what is ours.
@@ -381,6 +381,8 @@ func (m *matcher) matchJWT(f *find, found matches) {
 func (m *matcher) matchKey(f *find, found matches) {
 	all := slices.DeleteFunc(found.of(f.kid, wire.MatchSigningKey), func(key wire.Match) bool { return !bytes.Equal(key.PublicKey, f.SPKI) })
 	for _, cert := range found.of(f.signed, wire.MatchCertificate) {
+		// Other matches do not count: revoking a key here has no effect on another CA's certificate for it.
+		f.revoked = f.revoked || isDistrusted(cert.Status)
 		cert = expiring(cert, f.notAfter)
 		if all = append(all, cert); cert.ID == "" && len(f.keyHashes) > 0 {
 			if pairs := m.unrecorded[f.keyHashes[0]]; !slices.ContainsFunc(pairs, func(p pairing) bool { return p.match.Query == cert.Query }) {
@@ -430,7 +432,6 @@ func (f *find) entry(match wire.Match) entry {
 }
 
 func (m *matcher) list(f *find, match wire.Match) {
-	f.revoked = f.revoked || isDistrusted(match.Status)
 	if m.inventory != nil {
 		m.inventory.claim(f, match.Status)
 	}
