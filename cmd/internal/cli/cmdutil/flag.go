@@ -37,6 +37,8 @@ type Flag struct {
 	meanings map[string]string
 	synonyms map[string]string
 	lenient  bool
+
+	resemblesArguments bool
 }
 
 type flagKind int
@@ -139,6 +141,13 @@ func (f Flag) Synonyms(values map[string]string) Flag { f.synonyms = values; ret
 
 // Lenient passes unknown values of an Enum on, for the command or the server to validate.
 func (f Flag) Lenient() Flag { f.lenient = true; return f }
+
+// ResemblesArguments marks a flag whose values look like the command's arguments. A wildcard after it would
+// turn all but the first match into arguments, so it may be followed by an argument only if that is the only one.
+func (f Flag) ResemblesArguments() Flag { f.resemblesArguments = true; return f }
+
+// IsLikeArguments reports whether the flag was marked with ResemblesArguments.
+func (f Flag) IsLikeArguments() bool { return f.resemblesArguments }
 
 // Names returns the flag's name, followed by its aliases.
 func (f Flag) Names() []string { return append([]string{f.name}, f.aliases...) }

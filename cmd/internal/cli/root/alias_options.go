@@ -25,6 +25,8 @@ type optionExpander struct {
 	options  []option
 	args     []string
 	firstArg string // the value of a flag that stands for the first argument
+
+	ambiguous bool // see mayHaveMoreValues
 }
 
 // expandOptions replaces the aliases in the words after a command's name. It reports false if the
@@ -38,7 +40,7 @@ func expandOptions(root *cmdutil.Command, name string, command *cmdutil.Command,
 	if len(unread) > 0 {
 		return slices.Concat(e.args, e.optionWords(), unread), true
 	}
-	if !e.placeArguments() {
+	if (e.ambiguous && len(e.args) > 1) || !e.placeArguments() {
 		return words, true
 	}
 	return slices.Concat(e.optionWords(), []string{"--"}, e.args), true
@@ -79,6 +81,7 @@ func (e *optionExpander) readFlag(words []string) (used int) {
 			return 0
 		}
 		e.options = append(e.options, option{flag: f, words: words[:2]})
+		e.ambiguous = e.ambiguous || mayHaveMoreValues(f, words[2:])
 		return 2
 	}
 

@@ -59,6 +59,8 @@ type permuter struct {
 	global   []pending
 	local    []pending
 	args     []string
+
+	ambiguous error // reported if the command has several arguments; see Flag.ResemblesArguments
 }
 
 // pending is a flag that is checked once the whole command is known.
@@ -125,6 +127,10 @@ func (p *permuter) flag(word string, rest []string) (used int, err error) {
 		}
 		words = append(words, rest[0])
 		used = 1
+		if mayHaveMoreValues(f, rest[1:]) {
+			p.ambiguous = cmdutil.Usagef("%[1]s takes one value, so %[2]s would be an argument: repeat %[1]s for each value, and put the arguments before it",
+				word, shell.Quote(rest[1]))
+		}
 	}
 	if isGlobal {
 		p.global = append(p.global, pending{name, words})
@@ -132,6 +138,11 @@ func (p *permuter) flag(word string, rest []string) (used int, err error) {
 		p.local = append(p.local, pending{name, words})
 	}
 	return used, nil
+}
+
+// mayHaveMoreValues reports whether the words after a flag's value could be further matches of a wildcard.
+func mayHaveMoreValues(f *cmdutil.Flag, after []string) bool {
+	return f.IsLikeArguments() && len(after) > 0 && !looksLikeFlag(after[0])
 }
 
 // findLocal looks for a flag of the current command or of its subcommands, because the rest
@@ -184,6 +195,9 @@ func (p *permuter) join(program string) (*commandLine, error) {
 	}
 	if err := cmp.Or(p.checkValues(p.global, p.app.Flags), p.checkValues(p.local, line.command.Flags)); err != nil {
 		return nil, p.advise(err)
+	}
+	if p.ambiguous != nil && len(p.args) > 1 {
+		return nil, p.advise(p.ambiguous)
 	}
 	line.argv = append(append(out, "--"), p.args...)
 	return line, nil

@@ -298,12 +298,15 @@ func TestInventoryUsage(t *testing.T) {
 		"--trusted repo2 repo", "--offline repo", "-o cyclonedx repo", "--all --offline --stale repo", "--all --trusted= repo", "--all --trusted ftp://host repo",
 		"--all --trusted repo/sub repo", "--all --trusted . repo", "--all --trusted ./repo/ repo", "--all --trusted link repo", "--all --trusted repo link/key",
 		"--all --trusted - -", "--all --trusted - --trusted - repo", "--all - -", "--all --trusted - --password-file - repo",
+		// What a shell makes of --trusted with a wildcard.
+		"--all --offline repo --trusted repo2/key other/key", "--all --offline --trusted repo2/key other/key repo", "--all --offline --trusted repo2/key other/key --leaked repo",
 	} {
 		if got := clitest.Run(t, noCluster(t), "scan "+args); got.Code != 2 || got.Stdout != "" {
 			t.Errorf("scan %s gives %+v", args, got)
 		}
 	}
 	scanOffline(t, 0, "--trusted repo2 repo")
+	scanOffline(t, 0, "repo/sub repo/sub/key --trusted repo2")
 
 	t.Setenv("CHANCERY_ADDR", "")
 	for args, hinted := range map[string]bool{"scan --all repo": true, "scan repo": false} {

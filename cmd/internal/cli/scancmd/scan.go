@@ -68,7 +68,7 @@ func NewCmdScan() *cmdutil.Command {
 			cmdutil.Bool("strict", "exit with 1 if anything is skipped, including archives and parts of git's history"),
 			cmdutil.PasswordFile("password-file", "try the password in `FILE` on encrypted keys and PKCS#12 files"),
 			cmdutil.Bool("all", "include the keys that the cluster does not manage"),
-			cmdutil.StringSlice("trusted", "treat the keys in `SOURCE` as trusted by production; requires --all"),
+			cmdutil.StringSlice("trusted", "treat the keys in `SOURCE` as trusted by production; requires --all").ResemblesArguments(),
 			cmdutil.Bool("offline", "scan without a cluster; requires --all"),
 		},
 		Run: run,
