@@ -37,7 +37,8 @@ func TestCosignKeyless(t *testing.T) {
 		"check_rotated_issuer",
 		"check_expired_certificate",
 		"check_lost_node",
-		"check_compromised_timestamp_key",
+		"check_distrusted_timestamp_key",
+		"check_distrusted_issuer",
 		"check_compromised_issuer",
 	} {
 		p.run(t, step{command: command, hidden: true})

@@ -97,10 +97,13 @@ check_signing_config() {
 }
 
 check_identity() {
+	chancery principal add github-other --role signer:jobs --jwt 'github repository_id=777 ref=refs/heads/main'
 	github_jwt 777 >job.jwt
-	refused 'does not give github-jobs the URI' chancery cert issue --token-file job.jwt --issuer jobs \
+	refused 'github-other' chancery cert revoke --token-file job.jwt first.pem --reason keyCompromise
+	scan_signer first.json
+	refused 'does not give github-other the URI' chancery cert issue --token-file job.jwt --issuer jobs \
 		--profile keyless --uri https://ci.example.com/github/123456 --out stolen.pem --key-out stolen.key
-	refused 'has no rule that gives github-jobs' chancery cert issue --token-file job.jwt --issuer jobs \
+	refused 'has no rule that gives github-other' chancery cert issue --token-file job.jwt --issuer jobs \
 		--profile timestamp --out clock.pem --key-out clock.key
 	issue other
 	sign other
@@ -132,7 +135,7 @@ check_second_provider() {
 		sed "s,keyless,gitlab,; s,$github,https://gitlab.com,; s,github,gitlab,; s,repository_id,project_id," >gitlab.toml
 	chancery apply -f gitlab.toml
 	chancery idp add gitlab --issuer https://gitlab.com --audience chancery
-	chancery principal add gitlab-jobs --role signer:jobs --jwt 'gitlab namespace_id=42 ref_protected=true'
+	chancery principal add gitlab-jobs --role signer:jobs --jwt 'gitlab project_id=123456 ref_protected=true'
 	# The JWT also has GitHub's claim, so that only the profile's rule can refuse it.
 	jq -n '{iss: "https://gitlab.com", aud: "chancery", sub: "project_path:shop/web:ref_type:branch:ref:main",
 		namespace_id: "42", project_id: "123456", project_path: "shop/web", ref_protected: "true",
@@ -238,11 +241,19 @@ check_lost_node() {
 	done
 }
 
-check_compromised_timestamp_key() {
-	chancery key revoke jobs-tsa --version 1 --reason keyCompromise
+check_distrusted_timestamp_key() {
+	chancery key revoke jobs-tsa --version 1 --reason superseded --distrust
 	update_root second
 	refused 'failed to verify timestamps' verify first-config.json
 	refused 'failed to verify timestamps' verify first.json
+}
+
+# The root revokes such a version's certificate only in the next ceremony.
+check_distrusted_issuer() {
+	verify renewed.json
+	chancery key revoke jobs --version 1 --reason superseded --distrust
+	bash trusted-root.sh >trusted-root.json
+	refused 'leaf certificate verification failed' verify renewed.json
 }
 
 check_compromised_issuer() {
