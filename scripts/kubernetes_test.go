@@ -10,6 +10,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"net/http"
@@ -20,6 +21,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/go-jose/go-jose/v4"
 
 	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
@@ -46,6 +49,32 @@ func formerKey(t *testing.T, key crypto.PublicKey) (text, kid string) {
 	}
 	sum := sha256.Sum256(der)
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})), base64.RawURLEncoding.EncodeToString(sum[:])
+}
+
+// servedKeys returns a JWKS of real keys, and their RFC 7638 thumbprints by kid.
+func servedKeys(t *testing.T, keys map[string]crypto.PublicKey) (jwks string, thumbprints map[string]string) {
+	t.Helper()
+	var set jose.JSONWebKeySet
+	thumbprints = map[string]string{}
+	for kid, key := range keys {
+		jwk := jose.JSONWebKey{Key: key, KeyID: kid, Use: "sig"}
+		sum, err := jwk.Thumbprint(crypto.SHA256)
+		if err != nil {
+			t.Fatal(err)
+		}
+		thumbprints[kid] = base64.RawURLEncoding.EncodeToString(sum)
+		set.Keys = append(set.Keys, jwk)
+	}
+	text, err := json.Marshal(set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text), thumbprints
+}
+
+// toUTF16 encodes ASCII text as Windows PowerShell saves it.
+func toUTF16(text string) string {
+	return "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"
 }
 
 // apiserverCertificate returns a self-signed certificate, and a PEM file's text with its private key.
@@ -91,6 +120,20 @@ func TestKubernetesLoaded(t *testing.T) {
 	ecPEM, ecKID := formerKey(t, ecKey.Public())
 	pkcs1 := string(pem.EncodeToMemory(&pem.Block{Type: "RSA PUBLIC KEY", Bytes: x509.MarshalPKCS1PublicKey(&rsaKey.PublicKey)}))
 
+	certificatePEM, _, _ := strings.Cut(certificateFile, "-----BEGIN PRIVATE")
+	_, certificateKID := formerKey(t, certificate.PrivateKey.(crypto.Signer).Public())
+	served, thumbprints := servedKeys(t, map[string]crypto.PublicKey{rsaKID: rsaKey.Public(), ecKID: ecKey.Public()})
+
+	// The cluster's response is in a file that is named after the flag --kid.
+	const chancery = `#!/bin/sh
+cat "./$3" 2>/dev/null || echo '{"status": "unknown", "versions": []}'
+echo '{"code": "check_failed"}' >&2
+exit 5
+`
+	withStatus := func(kid, response string) map[string]string {
+		return map[string]string{"sa.pub": rsaPEM + ecPEM, "--kid=" + thumbprints[kid]: response}
+	}
+
 	const forbidden = "403"
 	for _, c := range []struct {
 		name       string
@@ -121,7 +164,32 @@ func TestKubernetesLoaded(t *testing.T) {
 			others:    map[string]string{"keys.pem": "\ufeff" + strings.ReplaceAll(pkcs1+ecPEM, "\n", "\r\n"), "old.json": keySet("z")},
 			responses: []string{keySet("a", rsaKID, ecKID, "z")},
 		},
-		{name: "bad former key", file: keySet("a"), others: map[string]string{"sa.pub": certificateFile}, failure: "cannot read public keys from"},
+		{name: "certificate", file: keySet("a"), others: map[string]string{"sa.pub": rsaPEM + certificatePEM}, responses: []string{keySet("a", rsaKID, certificateKID)}},
+		{
+			name: "UTF-16", file: keySet("a"), args: "keys.pem old.json",
+			others:    map[string]string{"keys.pem": toUTF16(rsaPEM), "old.json": toUTF16(keySet("z"))},
+			responses: []string{keySet("a", rsaKID, "z")},
+		},
+		{
+			name: "removed key beside a certificate in UTF-16", file: keySet("b"), others: map[string]string{"sa.pub": toUTF16(certificatePEM)},
+			responses: []string{keySet("a", "b", certificateKID)}, failure: "still accepts a:",
+		},
+		{name: "second key with the same kid", file: keySet("a"), responses: []string{keySet("a", "a=old")}, failure: "still accepts a:"},
+		{name: "copy of a good key", file: keySet(), others: withStatus(rsaKID, `{"status": "good", "versions": [{}]}`), responses: []string{served}},
+		{
+			name: "copy of a revoked RSA key", file: keySet(), others: withStatus(rsaKID, `{"status": "revoked", "versions": [{}]}`),
+			responses: []string{served}, failure: rsaKID + ", which is revoked",
+		},
+		{
+			name: "copy of a withdrawn ECDSA key", file: keySet(), others: withStatus(ecKID, `{"status": "unknown", "versions": [{}]}`),
+			responses: []string{served}, failure: ecKID + ", which is withdrawn",
+		},
+		{
+			name: "node without a quorum", file: keySet(), others: withStatus(ecKID, `{"status": "indeterminate", "versions": []}`),
+			responses: []string{served}, failure: "cannot check whether " + ecKID,
+		},
+		{name: "no cluster", file: keySet(), others: withStatus(ecKID, ""), responses: []string{served}, failure: "cannot check whether " + ecKID},
+		{name: "bad former key", file: keySet("a"), others: map[string]string{"sa.pub": "text"}, failure: "cannot read public keys from"},
 		{name: "no permission", file: keySet("a"), responses: []string{forbidden}, failure: "bind the ClusterRole"},
 		{name: "client certificate", file: keySet("a"), clientCert: true, responses: []string{keySet("a")}},
 		{name: "another CA", file: keySet("a"), others: map[string]string{"ca.crt": otherCA}, failure: "cannot read /openid/v1/jwks"},
@@ -149,7 +217,7 @@ func TestKubernetesLoaded(t *testing.T) {
 			defer server.Close()
 
 			dir := t.TempDir()
-			files := map[string]string{"jwks.json": c.file, "ca.crt": certificateFile, "sleep": "#!/bin/sh\necho \"$1\"\n"}
+			files := map[string]string{"jwks.json": c.file, "ca.crt": certificateFile, "chancery": chancery, "sleep": "#!/bin/sh\necho \"$1\"\n"}
 			for _, set := range []map[string]string{files, c.others} {
 				for name, text := range set {
 					if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
