@@ -481,7 +481,7 @@ install-test: ## `go install` from a module proxy gives a binary that runs the R
 IMAGE = dist/chancery_$(VERSION)_oci.tar
 
 .PHONY: deploy-test
-deploy-test: helm-test restart-test sidecar-test verifier-pods helm-upgrade-test issuer-pods compose-test ## the Helm chart on real pods, and the Compose file on Docker (root, cgroup v1)
+deploy-test: helm-test restart-test sidecar-test verifier-pods helm-upgrade-test issuer-pods token-pods compose-test ## the Helm chart and the Kubernetes signer on real pods, and the Compose file on Docker (root, cgroup v1)
 
 .PHONY: helm-test restart-test sidecar-test verifier-pods
 helm-test restart-test sidecar-test verifier-pods: deploy-tools
@@ -491,16 +491,24 @@ helm-test restart-test sidecar-test verifier-pods: deploy-tools
 helm-upgrade-test: deploy-tools
 	@release=$$(scripts/test/release-image $(RELEASE)) && scripts/test/with-pods $(IMAGE) scripts/test/$@ "$$release"
 
+.PHONY: token-pods
+token-pods: container-tools
+	@scripts/test/with-pods - scripts/test/$@
+
 .PHONY: compose-test
 compose-test: deploy-tools
 	@scripts/test/with-docker $(IMAGE) scripts/test/$@
 
 .PHONY: deploy-tools
-deploy-tools: # fail early on a machine that cannot run containers; then build what the scenarios need
+deploy-tools: container-tools # also build the image
+	@$(MAKE) deploy-image
+
+.PHONY: container-tools
+container-tools: # fail early on a machine that cannot run containers; then install and build what the scenarios run
 	@scripts/test/sandbox check
 	@scripts/deps containerd:containerd runc:runc /usr/lib/cni/bridge:containernetworking-plugins iptables:iptables conntrack:conntrack \
 	  /bin/busybox:busybox-static tini-static:tini skopeo:skopeo ip:iproute2 pgrep:procps jq:jq curl:curl openssl:openssl
-	@$(MAKE) build deploy-image
+	@$(MAKE) build
 
 .PHONY: deploy-image
 deploy-image: # an image for this machine's architecture, unless dist/ has one of this commit
