@@ -149,6 +149,8 @@ func waitsForConsumers(holdouts []state.ConsumerStatus, since lifecycle.Instant)
 			w.Detail += ", none ever for this key"
 		case h.Still > 0:
 			w.Detail += fmt.Sprintf(", %d still have it", h.Still)
+		case h.Behind > 0:
+			w.Detail += fmt.Sprintf(", %d have not loaded a later version", h.Behind)
 		case h.Probe == state.ProbeNeedsFiles:
 			w.Detail += ", and " + string(h.Probe)
 			w.Hint = "give its agent --out, or: chancery consumer waive " + h.Consumer.Name + " --key KEY --version N --comment TEXT"

@@ -258,6 +258,50 @@ func TestGateWithdraw(t *testing.T) {
 	}
 }
 
+// skippedAhead returns a fixture in which version 3 is active, and the consumer's report has only version 1.
+func skippedAhead(t *testing.T, format uint64) *fixture {
+	f := newFixtureWithFormat(t, format).active(1)
+	f.ok(f.registering(verifier(eu, lifecycle.Required, 1, ci)))
+	f.says(confirming(eu, f.kids(1), nil, "web-1"))
+	for _, version := range []uint64{2, 3} {
+		f.published(version)
+		f.ok(early(version))
+	}
+	return f
+}
+
+func TestOlderReportDoesNotWithdraw(t *testing.T) {
+	f := skippedAhead(t, command.MaxFormat)
+	withdraw := &command.WithdrawVersion{Key: ci, Version: 2}
+	for _, kids := range [][]string{f.kids(1), nil} {
+		f.says(confirming(eu, kids, nil, "web-1"))
+		if h := f.holds(lifecycle.GateWithdraw, 2, eu+" 0/1"); len(h) == 1 && h[0].Behind != 1 {
+			t.Errorf("holdout %+v", h[0])
+		}
+		f.no(state.WaitNotPassed, withdraw)
+	}
+	f.says(confirming(eu, f.kids(1, 3), nil, "web-1"))
+	f.ok(withdraw)
+}
+
+func TestLeaderIgnoresOlderReportBeforeFormat9(t *testing.T) {
+	f := skippedAhead(t, command.Format8)
+	v := f.l.View()
+	if g := v.Gate(v.Key(ci), v.Version(ci, 2), lifecycle.GateWithdraw, f.now()); g.Open {
+		t.Errorf("the leader's plan sees %+v", g)
+	}
+	cmd := f.l.Command(&command.WithdrawVersion{Key: ci, Version: 2})
+	if o := state.DryRun(v, cmd); o.Code != state.WaitNotPassed {
+		t.Errorf("dry run: got %+v, want %s", o, state.WaitNotPassed)
+	}
+	if o, err := f.l.Propose(t.Context(), cmd); err != nil || !o.OK() {
+		t.Errorf("a released leader's entry: got %+v and %v, want it applied", o, err)
+	}
+	if o, err := f.l.Propose(t.Context(), f.l.Command(&command.WithdrawVersion{Key: ci, Version: 1})); err != nil || o.Code != state.WaitNotPassed {
+		t.Errorf("a version that the report lists: got %+v and %v, want %s", o, err, state.WaitNotPassed)
+	}
+}
+
 func TestOnlyRequiredConsumersHold(t *testing.T) {
 	f := newFixture(t).active(1)
 	f.ok(f.registering(verifier("adviser", lifecycle.Advisory, 1, ci)))

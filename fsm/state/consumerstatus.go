@@ -18,6 +18,8 @@ type ConsumerStatus struct {
 	Waiver   *lifecycle.Waiver // lets the gate open without this consumer; nil = none
 
 	Probe ProbeObstacle // gate activate: why a probe keeps an instance from confirming; "" if none does
+
+	Behind int // gate withdraw: instances that lack the version, but also every later one
 }
 
 // A ProbeObstacle is a reason why a probe has not proven a new key.
@@ -215,13 +217,25 @@ func (v *View) consumerStatus(c *lifecycle.Consumer, key lifecycle.KeyID, gate l
 			}
 		case slices.ContainsFunc(want.ever, func(kid string) bool { return listed(r.KIDs, kid) }):
 			h.Still++
-		case r.Reported().Files != lifecycle.NoFiles: // a probe does not list every key that the service has
+		case r.Reported().Files == lifecycle.NoFiles: // a probe does not list every key that the service has
+		case v.isBehind(r, version):
+			h.Behind++
+		default:
 			h.Have++
 		}
 		return true
 	})
 	h.Lapsed = known && !counts
 	return h
+}
+
+// isBehind reports whether r has no version after the given one, although such a version is active. The
+// report may then predate the given version, so it does not show that the verifier has dropped it.
+func (v *View) isBehind(r *lifecycle.Confirmation, version uint64) bool {
+	return v.Key(r.Key).Active > version && !slices.ContainsFunc(r.KIDs, func(kid string) bool {
+		later := v.VersionByKID(kid)
+		return later != nil && later.Key == r.Key && later.Number > version
+	})
 }
 
 // contains reports whether an ascending list has all elements of some.

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -145,7 +146,20 @@ func (v *View) withdrawGate(k *lifecycle.Key, ver *lifecycle.Version, now lifecy
 func (x *tx) view() *View { return NewView(&Root{hot: x.freeze()}, nil) }
 
 func (x *tx) gate(k *lifecycle.Key, v *lifecycle.Version, gate lifecycle.Gate) Gate {
-	return x.view().Gate(k, v, gate, x.clock)
+	g := x.view().Gate(k, v, gate, x.clock)
+	if gate == lifecycle.GateWithdraw && !x.enforces(command.Format9) && onlyBehind(g.Holdouts) {
+		g.Open, g.Confirmed, g.Holdouts = true, true, nil
+	}
+	return g
+}
+
+// onlyBehind reports whether there are holdouts, and all would have confirmed if the instances that are
+// behind counted, as they did before format 9.
+func onlyBehind(holdouts []ConsumerStatus) bool {
+	return len(holdouts) > 0 && !slices.ContainsFunc(holdouts, func(h ConsumerStatus) bool {
+		h.Have += h.Behind
+		return h.Blocks()
+	})
 }
 
 // namesOf joins the names of nodes for an error message.
