@@ -118,11 +118,11 @@ create_token long.jwt '"expirationSeconds":31536000'
 has_lifetime long.jwt 86400
 
 echo '# Both programs start with an API token that the cluster rejects, and it is replaced while they run.'
-grep "credential expires at .* chancery token create apiserver --out FILE, and move FILE to agent.token" agent.log
+grep "credential expires at .* chancery token create apiserver --ttl 365d --out FILE, and move FILE to agent.token" agent.log
 chancery token revoke "$(chancery auth whoami --token-file agent.token -o json | jq -r .token_id)"
 token_fails 'chancery token create apiserver'
 start_agent --trust sa.pub
-grep "refuses the agent's credential.* chancery token create apiserver --out FILE" agent.log
+grep "refuses the agent's credential.* chancery token create apiserver --ttl 365d --out FILE" agent.log
 start_apiserver --service-account-signing-endpoint="${dir}/kubernetes"
 accepted v1.jwt
 token_fails 'chancery token create apiserver'

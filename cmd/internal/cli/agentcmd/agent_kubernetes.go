@@ -39,9 +39,9 @@ func renewalHint(s *cmdutil.Session, principal string) string {
 	case file == "" && s.Profile.Cert != "":
 		return fmt.Sprintf("renew %s with chancery auth renew, and restart the agent", s.Profile.Cert)
 	case file == "":
-		return fmt.Sprintf("run chancery token create %s --out FILE, and start the agent with --token-file FILE", principal)
+		return fmt.Sprintf("run chancery token create %s --ttl 365d --out FILE, and start the agent with --token-file FILE", principal)
 	case s.ContextFileToken() != nil:
 		flag = "--context-out"
 	}
-	return fmt.Sprintf("run chancery token create %s %s FILE, and move FILE to %s; a running agent needs no restart", principal, flag, file)
+	return fmt.Sprintf("run chancery token create %s --ttl 365d %s FILE, and move FILE to %s; a running agent needs no restart", principal, flag, file)
 }
