@@ -158,9 +158,10 @@ func knows(f *fixture, v *lifecycle.Version, now lifecycle.Instant) bool {
 	return true
 }
 
+// doesWithout reports whether the consumer has dropped v. A report from before its publication cannot show that.
 func doesWithout(f *fixture, v *lifecycle.Version, now lifecycle.Instant) bool {
 	r := said(f, now)
-	return r != nil && !slices.ContainsFunc(f.View().Instances("k", v.Number), func(i *lifecycle.Instance) bool {
+	return r != nil && r.At >= v.PublishedAt && !slices.ContainsFunc(f.View().Instances("k", v.Number), func(i *lifecycle.Instance) bool {
 		return i.KID != "" && slices.Contains(r.KIDs, i.KID)
 	})
 }

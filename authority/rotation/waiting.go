@@ -150,7 +150,7 @@ func waitsForConsumers(holdouts []state.ConsumerStatus, since lifecycle.Instant)
 		case h.Still > 0:
 			w.Detail += fmt.Sprintf(", %d still have it", h.Still)
 		case h.Behind > 0:
-			w.Detail += fmt.Sprintf(", %d have not loaded a later version", h.Behind)
+			w.Detail += fmt.Sprintf(", %d may not have loaded it yet", h.Behind)
 		case h.Probe == state.ProbeNeedsFiles:
 			w.Detail += ", and " + string(h.Probe)
 			w.Hint = "give its agent --out, or: chancery consumer waive " + h.Consumer.Name + " --key KEY --version N --comment TEXT"

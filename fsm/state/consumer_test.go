@@ -284,11 +284,25 @@ func TestOlderReportDoesNotWithdraw(t *testing.T) {
 	f.ok(withdraw)
 }
 
+func TestOlderReportDoesNotWithdrawWithoutAnActiveVersion(t *testing.T) {
+	f := skippedAhead(t, command.MaxFormat)
+	f.pass(lifecycle.Second)
+	f.ok(&command.Revoke{Key: ci, Versions: []uint64{3}, Reason: lifecycle.Superseded})
+	for _, version := range []uint64{2, 3} {
+		f.no(state.WaitNotPassed, &command.WithdrawVersion{Key: ci, Version: version})
+	}
+	f.says(confirming(eu, nil, nil, "web-1"))
+	f.ok(&command.WithdrawVersion{Key: ci, Version: 3})
+}
+
 func TestLeaderIgnoresOlderReportBeforeFormat9(t *testing.T) {
 	f := skippedAhead(t, command.Format8)
 	v := f.l.View()
 	if g := v.Gate(v.Key(ci), v.Version(ci, 2), lifecycle.GateWithdraw, f.now()); g.Open {
 		t.Errorf("the leader's plan sees %+v", g)
+	}
+	if o := state.DryRun(v, f.l.Command(skip(2, lifecycle.GateWithdraw))); o.Code != state.FormatTooLow {
+		t.Errorf("dry run of a skip: got %+v, want %s", o, state.FormatTooLow)
 	}
 	cmd := f.l.Command(&command.WithdrawVersion{Key: ci, Version: 2})
 	if o := state.DryRun(v, cmd); o.Code != state.WaitNotPassed {

@@ -19,7 +19,7 @@ type ConsumerStatus struct {
 
 	Probe ProbeObstacle // gate activate: why a probe keeps an instance from confirming; "" if none does
 
-	Behind int // gate withdraw: instances that lack the version, but also every later one
+	Behind int // gate withdraw: instances that lack the version, but may never have loaded it
 }
 
 // A ProbeObstacle is a reason why a probe has not proven a new key.
@@ -229,10 +229,13 @@ func (v *View) consumerStatus(c *lifecycle.Consumer, key lifecycle.KeyID, gate l
 	return h
 }
 
-// isBehind reports whether r has no version after the given one, although such a version is active. The
-// report may then predate the given version, so it does not show that the verifier has dropped it.
+// isBehind reports whether r may predate a version, and so does not show that the verifier has dropped it.
+// A later version in r is proof. If there is no later version, r must at least follow the deactivation.
 func (v *View) isBehind(r *lifecycle.Confirmation, version uint64) bool {
-	return v.Key(r.Key).Active > version && !slices.ContainsFunc(r.KIDs, func(kid string) bool {
+	if ver := v.Version(r.Key, version); ver != nil && v.Key(r.Key).Newest == version {
+		return r.At < ver.DeactivatedAt
+	}
+	return !slices.ContainsFunc(r.KIDs, func(kid string) bool {
 		later := v.VersionByKID(kid)
 		return later != nil && later.Key == r.Key && later.Number > version
 	})
