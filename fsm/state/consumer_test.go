@@ -291,6 +291,8 @@ func TestOlderReportDoesNotWithdrawWithoutAnActiveVersion(t *testing.T) {
 	for _, version := range []uint64{2, 3} {
 		f.no(state.WaitNotPassed, &command.WithdrawVersion{Key: ci, Version: version})
 	}
+	f.says(confirming(eu, f.kids(1), nil, "web-1")) // the agent repeats its report
+	f.no(state.WaitNotPassed, &command.WithdrawVersion{Key: ci, Version: 3})
 	f.says(confirming(eu, nil, nil, "web-1"))
 	f.ok(&command.WithdrawVersion{Key: ci, Version: 3})
 }

@@ -230,10 +230,11 @@ func (v *View) consumerStatus(c *lifecycle.Consumer, key lifecycle.KeyID, gate l
 }
 
 // isBehind reports whether r may predate a version, and so does not show that the verifier has dropped it.
-// A later version in r is proof. If there is no later version, r must at least follow the deactivation.
+// A later version in r is proof. If there is none, r must be empty and follow the deactivation: an agent
+// that is stuck repeats its earlier keys.
 func (v *View) isBehind(r *lifecycle.Confirmation, version uint64) bool {
 	if ver := v.Version(r.Key, version); ver != nil && v.Key(r.Key).Newest == version {
-		return r.At < ver.DeactivatedAt
+		return len(r.KIDs) > 0 || r.At < ver.DeactivatedAt
 	}
 	return !slices.ContainsFunc(r.KIDs, func(kid string) bool {
 		later := v.VersionByKID(kid)
