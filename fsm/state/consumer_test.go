@@ -297,6 +297,35 @@ func TestOlderReportDoesNotWithdrawWithoutAnActiveVersion(t *testing.T) {
 	f.ok(&command.WithdrawVersion{Key: ci, Version: 3})
 }
 
+func TestEmptyReportWithdrawsEveryVersionOfARetiredKey(t *testing.T) {
+	f := newFixtureWithFormat(t, command.MaxFormat)
+	f.deactivated(1)
+	withoutWindow := policy()
+	withoutWindow.VerifyWindow = 0
+	f.ok(&command.SetPolicy{Key: ci, Policy: withoutWindow})
+	f.ok(f.registering(verifier(eu, lifecycle.Required, 1, ci)))
+	f.says(confirming(eu, f.kids(1, 2), nil, "web-1"))
+	f.ok(deactivate(2))
+	f.pass(lifecycle.Second)
+	f.says(confirming(eu, nil, nil, "web-1"))
+	f.ok(withdraw(2))
+	f.ok(withdraw(1))
+}
+
+func TestRepeatedEmptyReportDoesNotWithdraw(t *testing.T) {
+	f := newFixtureWithFormat(t, command.MaxFormat).active(1)
+	f.ok(f.registering(verifier(eu, lifecycle.Required, 1, ci)))
+	f.ok(revoke(lifecycle.KeyCompromise, 1))
+	f.says(confirming(eu, nil, nil, "web-1"))
+	f.pass(lifecycle.Second)
+	f.published(2)
+	f.ok(early(2))
+	f.ok(deactivate(2))
+	f.pass(lifecycle.Second)
+	f.says(confirming(eu, nil, nil, "web-1"))
+	f.no(state.WaitNotPassed, withdraw(2))
+}
+
 func TestLeaderIgnoresOlderReportBeforeFormat9(t *testing.T) {
 	f := skippedAhead(t, command.Format8)
 	v := f.l.View()

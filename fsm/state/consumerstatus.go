@@ -230,11 +230,14 @@ func (v *View) consumerStatus(c *lifecycle.Consumer, key lifecycle.KeyID, gate l
 }
 
 // isBehind reports whether r may predate a version, and so does not show that the verifier has dropped it.
-// A later version in r is proof. If there is none, r must be empty and follow the deactivation: an agent
-// that is stuck repeats its earlier keys.
+// A later version in r is proof. An empty report is proof only if there is no later version to load, and the
+// verifier dropped its keys after the publication: an agent that is stuck repeats its earlier report.
 func (v *View) isBehind(r *lifecycle.Confirmation, version uint64) bool {
-	if ver := v.Version(r.Key, version); ver != nil && v.Key(r.Key).Newest == version {
-		return len(r.KIDs) > 0 || r.At < ver.DeactivatedAt
+	if ver := v.Version(r.Key, version); ver != nil && len(r.KIDs) == 0 {
+		hasSuccessor := slices.ContainsFunc(v.Versions(r.Key), func(other *lifecycle.Version) bool {
+			return other.Number > version && other.InTrustSet()
+		})
+		return hasSuccessor || r.At < ver.DeactivatedAt || r.FirstAt < ver.PublishedAt
 	}
 	return !slices.ContainsFunc(r.KIDs, func(kid string) bool {
 		later := v.VersionByKID(kid)
