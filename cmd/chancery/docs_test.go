@@ -87,11 +87,11 @@ func manualPages(t *testing.T) []string {
 	return pages
 }
 
-// runPages runs each page in its own directory and shell. A cluster is slow to start, so pages
-// share one, and must use distinct names for what they create.
+// runPages runs each page in its own directory and shell, on a cluster with the CA of make dev.
+// A cluster is slow to start, so pages share one, and must use distinct names for what they create.
 func runPages(t *testing.T, include func(page string) bool) {
 	t.Parallel()
-	cluster := startSignedCluster(t)
+	cluster := startSignedCluster(t, "--demo")
 	for _, path := range manualPages(t) {
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -110,10 +110,10 @@ func runPages(t *testing.T, include func(page string) bool) {
 		t.Run(name, func(t *testing.T) {
 			env := cluster
 			if name == "approvals.md" || name == "notifications.md" { // their rules would block the other pages
-				env = startSignedCluster(t, "--nodes", "1")
+				env = startSignedCluster(t, "--nodes", "1", "--demo")
 			}
-			if name == "tutorial.md" { // its reader's cluster does not require signed changes
-				env = startCluster(t, "--nodes", "1")
+			if name == "tutorial.md" || name == "first-certificate.md" { // their reader has a new cluster
+				env = startCluster(t, "--nodes", "1", "--demo")
 			}
 			runPage(t, name, steps, env)
 		})
