@@ -21,7 +21,7 @@ LINTBASE ?= 2726e297
 # The last release, for `make compat`, `make bench-release` and `make helm-upgrade-test`.
 RELEASE ?= 2726e297
 
-VERSION := $(shell scripts/package/version 2>/dev/null || echo unknown)
+VERSION := $(shell scripts/package/version 2>/dev/null)
 COMMIT  := $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 LDFLAGS := -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 

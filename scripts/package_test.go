@@ -38,7 +38,17 @@ func TestVersionSorts(t *testing.T) {
 			t.Fatalf("git %v: %v: %s", args, err, out)
 		}
 	}
-	var versions []string
+	setSourceVersion := func(version string) {
+		t.Helper()
+		if err := os.MkdirAll(filepath.Join(dir, "cmd", "chancery"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, "cmd", "chancery", "VERSION"), []byte(version+"\r\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The packages of releases up to 0.6.0 have such a version, with their commit's time.
+	versions := []string{"0~20991231235959.g2726e29"}
 	version := func(want string) {
 		t.Helper()
 		r := command(t, []string{"VERSION="}, "bash", filepath.Join(dir, "scripts", "package", "version"))
@@ -51,11 +61,12 @@ func TestVersionSorts(t *testing.T) {
 	commit := func() { t.Helper(); git("commit", "--allow-empty", "-m", "a step") }
 
 	git("init", "-q")
+	setSourceVersion("1.2.0")
 	git("add", ".")
 	commit()
-	version(`0~202612181731\d\d\.g[0-9a-f]{7}`)
+	version(`1\.2\.0~dev\.202612181731\d\d\.g[0-9a-f]{7}`)
 	commit()
-	version(`0~202612181731\d\d\.g[0-9a-f]{7}`)
+	version(`1\.2\.0~dev\.202612181731\d\d\.g[0-9a-f]{7}`)
 	git("tag", "v1.2.0-rc1")
 	version(`1\.2\.0~rc1`)
 	commit()
@@ -71,9 +82,17 @@ func TestVersionSorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	version(`1\.2\.0\+10\.g[0-9a-f]{7}\+dirty`)
+	setSourceVersion("1.2.1")
 	git("commit", "-am", "the next release")
+	version(`1\.2\.1~dev\.202612181731\d\d\.g[0-9a-f]{7}`)
 	git("tag", "v1.2.1")
 	version(`1\.2\.1`)
+	commit()
+	git("tag", "v1.3.0")
+	mismatch := command(t, []string{"VERSION="}, "bash", filepath.Join(dir, "scripts", "package", "version"))
+	if mismatch.code != 1 || !strings.Contains(mismatch.stderr, "tagged v1.3.0, but cmd/chancery/VERSION contains 1.2.1") {
+		t.Errorf("a tag that differs from the source's version: exit %d, %q, %q", mismatch.code, mismatch.stdout, mismatch.stderr)
+	}
 	for i, v := range versions[1:] {
 		if r := command(t, nil, "dpkg", "--compare-versions", versions[i], "lt", v); r.code != 0 {
 			t.Errorf("dpkg does not sort %s before %s", versions[i], v)

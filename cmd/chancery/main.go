@@ -5,7 +5,6 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -13,17 +12,11 @@ import (
 	"github.com/chancery-project/chancery/cmd/kms"
 )
 
-// Set by the linker: -X main.version=v1.2.3 -X main.commit=...
-var version, commit = "devel", ""
-
 func main() {
 	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == kms.Name {
 		os.Exit(kms.Run(os.Args, os.Stdin, os.Stdout))
 	}
-	// go install passes no linker flags, but records the module's version and checksum.
-	if info, ok := debug.ReadBuildInfo(); ok && version == "devel" && info.Main.Sum != "" {
-		version = info.Main.Version
-	}
-	cmdutil.Version, cmdutil.Commit = version, commit
+	cmdutil.Version, cmdutil.Released = buildVersion(versionFile, version, mainModule())
+	cmdutil.Commit = commit
 	os.Exit(root.Run(os.Args, os.Stdin, os.Stdout, os.Stderr))
 }

@@ -20,10 +20,13 @@ type build struct {
 	OS      string   `json:"os"`
 	Arch    string   `json:"arch"`
 	Drivers []string `json:"drivers"` // key stores
+
+	Released bool `json:"released"`
 }
 
 func buildInfo() build {
 	b := build{Version: cmdutil.Version, Commit: cmp.Or(cmdutil.Commit, "unknown"), Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH, Drivers: hsm.Drivers()}
+	b.Released = cmdutil.Released
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return b
@@ -61,5 +64,8 @@ func runVersion(s *cmdutil.Session) error {
 	v.AddField("commit", commit)
 	v.AddField("go", b.Go+" "+b.OS+"/"+b.Arch)
 	v.AddField("drivers", drivers)
+	if !b.Released {
+		v.AddField("note", "unreleased: not built from a release's tag")
+	}
 	return s.Print(v)
 }
