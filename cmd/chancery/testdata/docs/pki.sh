@@ -1,11 +1,11 @@
-openssl genrsa 2048 | openssl pkey -pubout -out escrow.pub
-
-create_dev_issuer() {
-	chancery issuer create dev --owner dev --reason development
+check_service() {
+	openssl verify -purpose sslclient -verify_hostname wiki.test -CAfile dev-root.pem -untrusted wiki.test.pem wiki.test.pem
 }
 
-check_service() {
-	openssl verify -purpose sslclient -verify_hostname api.corp.test -CAfile dev-root.pem -untrusted api.corp.test.pem api.corp.test.pem
+# check_daemon PID checks that the daemon has adopted the certificate, and stops it.
+check_daemon() {
+	eventually grep 'resuming with the existing certificate' renew.log
+	stop_agent "$1"
 }
 
 # ocsp FILE URL prints the status of a certificate.
@@ -41,6 +41,9 @@ check_issuance() {
 	chancery cert issue --issuer corp --profile client --email user@corp.test --out user.pem --key-out user.key |
 		grep CN=user@corp.test
 	CHANCERY_CERT= CHANCERY_CERT_KEY= chancery cert renew user.pem --key-file user.key
+}
+
+check_external_crl() {
 	curl -fsS http://pki.example.com:7601/crl/partner.pem | openssl crl -noout
 }
 
