@@ -1,15 +1,5 @@
 . "$TESTDATA/layout.sh"
-if [[ -n ${DEV:-} ]]; then
-	chancery issuer create tls --owner pki@example.com --reason 'internal TLS'
-	chancery issuer show tls --roots - >>root.pem
-fi
-
-certbot() { command certbot "$@" --config-dir certbot --work-dir certbot --logs-dir certbot; }
-
-new_binding() {
-	chancery acme bind web-01 --issuer tls --out lego.eab
-	. ./lego.eab
-}
+[[ -z ${DEV:-} ]] || chancery issuer show dev --roots root.pem
 
 check_certificates() {
 	openssl verify -CAfile root.pem -untrusted certbot/live/db.example.com/{chain,cert}.pem
@@ -19,8 +9,8 @@ check_certificates() {
 
 renew_and_revoke() {
 	local crt=.lego/certificates/www.example.com.crt old
-	local lego=(env LEGO_CA_CERTIFICATES=root.pem lego --email web@example.com --domains www.example.com --http
-		--server https://pki.example.com:7601/acme/tls/directory --eab --kid "$ACME_EAB_KID" --hmac "$ACME_EAB_HMAC_KEY")
+	local lego=(env LEGO_CA_CERTIFICATES="$CHANCERY_CA" lego --email web@example.com --domains www.example.com --http
+		--server "$directory" --eab --kid "$ACME_EAB_KID" --hmac "$ACME_EAB_HMAC_KEY")
 	old=$(openssl x509 -in $crt -noout -serial)
 	"${lego[@]}" renew --days 365 --no-random-sleep
 	test "$(openssl x509 -in $crt -noout -serial)" != "$old"

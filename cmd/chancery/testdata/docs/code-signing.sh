@@ -1,5 +1,6 @@
 unset P11_KIT_SERVER_PID
 trap 'stop_agent $P11_KIT_SERVER_PID' EXIT
+. "$TESTDATA/layout.sh"
 if [[ -n ${DEV:-} ]]; then
 	echo 'correct horse battery staple' >passphrase
 	chancery ceremony init kit --name 'Example Root CA' --permit-dns example.com --password-file passphrase
@@ -10,13 +11,11 @@ if [[ -n ${DEV:-} ]]; then
 		command chancery "${@#/media/usb/}"
 	}
 fi
-echo app >app.txt
-jar --create --file app.jar app.txt
 
 # check_lifetime verifies a timestamp nine years from now.
 check_lifetime() {
-	openssl ts -query -data app.txt -cert -out later.tsq
-	curl -fsS -H 'Content-Type: application/timestamp-query' --data-binary @later.tsq http://pki.example.com:7601/tsa/tsa -o later.tsr
+	openssl ts -query -data prod/root.pem -cert -out later.tsq
+	curl -fsS -H 'Content-Type: application/timestamp-query' --data-binary @later.tsq http://pki.example.com:7601/tsa/release-tsa -o later.tsr
 	openssl ts -verify -queryfile later.tsq -in later.tsr -CAfile prod/root.pem -attime "$(date -d '9 years' +%s)"
 }
 

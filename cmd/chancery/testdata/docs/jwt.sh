@@ -4,7 +4,7 @@ openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out legacy.pem
 # check_jwks KEYS VERSION checks the number of published keys and the version that signs.
 check_jwks() {
 	echo '{}' | chancery jwt sign sessions --claims - --ttl 5m 2>&1 | grep "version $2 on"
-	curl -fsS --cacert root.pem https://pki.example.com:7601/keys/sessions/jwks.json | check_json ".keys | length == $1"
+	curl -fsS --cacert "$CHANCERY_CA" https://pki.example.com:7601/keys/sessions/jwks.json | check_json ".keys | length == $1"
 }
 
 check_retirement() {
@@ -18,6 +18,6 @@ check_retirement() {
 }
 
 check_discovery() {
-	curl -fsS --cacert root.pem https://pki.example.com:7601/cloud/.well-known/openid-configuration |
+	curl -fsS --cacert "$CHANCERY_CA" https://pki.example.com:7601/cloud/.well-known/openid-configuration |
 		check_json '.issuer == "https://id.example.com/cloud" and .jwks_uri == .issuer + "/.well-known/openid-keys"'
 }

@@ -1,9 +1,9 @@
-# Sourced by the guides that use the directory prod of the installation guide. On the installed
-# package, it exists already; see ../runbooks/guides.sh.
+# Sourced by the guides that also run on the installed package; see ../runbooks/guides.sh. There, it
+# gives production values to the two variables of make dev that the guides use. They are not exported,
+# so chancery itself keeps using the admin's context.
 
-if [[ ! -e prod ]]; then
-	mkdir prod
-	cp "$CHANCERY_CA" prod/root.pem # what verifies the nodes
-	openssl genrsa 2048 | openssl pkey -pubout -out prod/escrow.pub
+if [[ -z ${DEV:-} ]]; then
+	CHANCERY_PUBLIC=http://pki.example.com:7601
+	CHANCERY_CA=$PWD/root.pem
+	cp prod/root.pem root.pem # the copy on a server
 fi
-cp prod/root.pem root.pem # the copy on a server

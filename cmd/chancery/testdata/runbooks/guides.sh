@@ -43,8 +43,9 @@ struct.pack_into("<4sHH12xHHH", image, 64, b"PE", 0x8664, 0, 240, 0x22, 0x20B)
 struct.pack_into("<II20xI44xI", image, 120, 4096, 512, 512, 16)
 sys.stdout.buffer.write(image)
 END
-	zcat -f /usr/share/doc/chancery/docs/guides/code-signing.md* | sed -n '/curl .*chain.pem/,/osslsigncode verify/p' >windows.sh
-	bash -e windows.sh
+	zcat -f /usr/share/doc/chancery/docs/guides/code-signing.md* | sed -n '/curl .*chain.pem/,/osslsigncode verify/p' |
+		sed s,/issuers/dev/,/issuers/signers/, >windows.sh
+	env public="$public" CHANCERY_CA="$CHANCERY_CA" bash -e windows.sh
 	test -s signed.exe
 }
 
