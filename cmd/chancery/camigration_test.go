@@ -12,7 +12,7 @@ import (
 // PKCS#11 token and kill a node.
 func TestCAMigration(t *testing.T) {
 	t.Parallel()
-	steps := migrationSteps(t, "OpenSSL", "Import the old CA", "Replace a root")
+	steps := migrationSteps(t, "Try an import", "OpenSSL", "Import the old CA", "Replace a root")
 	runPage(t, caMigrationPage, steps, startCluster(t, "--keystore", "pkcs11"))
 }
 

@@ -213,7 +213,7 @@ check_cross_signing() {
 
 check_both_roots() {
 	cp app.pem crossed.pem
-	# Why step 1 adds the new root first: PostgreSQL's JDBC driver looks for this issuer in the server's list.
+	# Why step 2 adds the new root first: PostgreSQL's JDBC driver looks for this issuer in the server's list.
 	test "$(awk '/BEGIN/{last=""} {last=last $0 "\n"} END{printf "%s", last}' app.pem | openssl x509 -noout -issuer_hash)" = \
 		"$(openssl x509 -in new-root.pem -noout -subject_hash)"
 	issue office forgotten

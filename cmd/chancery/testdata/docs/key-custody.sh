@@ -1,5 +1,3 @@
-openssl genrsa -out escrow.key 3072
-openssl pkey -in escrow.key -pubout -out escrow.pub
 echo hunter22 >password
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout installer.key -out installer.crt \
 	-subj /CN=installer -addext basicConstraints=CA:false -addext extendedKeyUsage=codeSigning
