@@ -4,16 +4,26 @@ package main
 
 import (
 	"os"
+	"slices"
+	"strings"
 	"testing"
 )
 
+// vaultClientSteps returns the guide's steps for an imported CA. It omits the opening example, which
+// needs the CA of make dev, and which TestPages runs.
 func vaultClientSteps(t *testing.T) []step {
 	t.Helper()
-	steps, err := parseSteps(readPage(t, "../../docs/guides/vault-clients.md"))
+	page := readPage(t, "../../docs/guides/vault-clients.md")
+	steps, err := parseSteps(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return steps
+	const heading = "## Enable the listener"
+	start := slices.Index(strings.Split(page, "\n"), heading)
+	if start < 0 {
+		t.Fatalf("the guide has no heading %q", heading)
+	}
+	return slices.DeleteFunc(steps, func(s step) bool { return s.line <= start })
 }
 
 // followVaultGuide follows the guide on a new cluster, sources vault-programs.sh, and runs the commands.
