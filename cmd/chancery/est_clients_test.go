@@ -4,7 +4,6 @@ package main
 
 import (
 	"os"
-	"strings"
 	"testing"
 )
 
@@ -15,9 +14,7 @@ func TestESTWithStrongSwan(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &pageRun{name: estPage, dir: t.TempDir(), env: os.Environ()}
-	p.useCluster(startSignedCluster(t, "--est", "tls.devices"))
-	first, _, _ := strings.Cut(p.getenv("CHANCERY_EST"), ",")
-	p.replace = append(p.replace, "https://pki.example.com:8443", strings.Replace(first, "127.0.0.1", "localhost", 1))
+	p.useCluster(startSignedCluster(t, "--demo", "--est", "dev.devices"))
 	p.startShell(t)
 	for _, s := range steps {
 		p.run(t, s)
