@@ -1,40 +1,37 @@
-ssh-keygen -q -t ed25519 -N '' -f lead
-chancery issuer create company --owner pki@example.com --reason TLS
+lead=(chancery --context ./pay-lead.context)
 
-become_lead() {
-	admin=("CHANCERY_CERT=$CHANCERY_CERT" "CHANCERY_CERT_KEY=$CHANCERY_CERT_KEY")
-	unset CHANCERY_CERT CHANCERY_CERT_KEY
-	chancery login --ssh-key lead --out lead.token
-	export CHANCERY_TOKEN_FILE=lead.token
+# Unlike that of make dev, the pages' cluster requires signed changes. So the lead gets an SSH key,
+# as the page says for production.
+give_lead_a_key() {
+	ssh-keygen -q -t ed25519 -N '' -f lead
+	sed -i '/^kind/a ssh_keys = ["lead.pub"]' pay.toml
+	export SSH_AUTH_SOCK=$PWD/agent
+	ssh-agent -D -a agent >/dev/null &
+	eventually ssh-add -q lead
 }
 
 check_boundaries() {
-	refused 'none of the roles' chancery key create payroll --purpose token --owner pay@example.com --reason test
-	refused operator chancery principal add pay-ops --role operator:pay-receipts
-	local issue=(chancery cert issue --token-file api.token --issuer company --profile pay)
-	refused 'principal or person that requested' chancery cert revoke api.pem --reason superseded
-	refused shop.corp.test "${issue[@]}" --dns shop.corp.test --out shop.pem --key-out shop.key
-	chancery cert list --issuer company | grep api.pay.corp.test
+	refused 'none of the roles' "${lead[@]}" key create payroll --purpose token --owner pay@example.com --reason test
+	refused operator "${lead[@]}" principal add pay-ops --role operator:pay-receipts
+	refused 'principal or person that requested' "${lead[@]}" cert revoke api.pay.corp.test.pem --reason superseded
+	refused shop.corp.test chancery --context ./pay-api.context cert issue shop.corp.test --issuer dev --profile pay
+	"${lead[@]}" cert list --issuer dev | grep api.pay.corp.test
 	local why=(--owner pay@example.com --reason test)
-	chancery key create pay-one --purpose artifact --custody singleton --node n2 "${why[@]}" 2>&1 | grep 'warning: *only node n2 .*can lose 0 more'
-	chancery issuer create pay-lab "${why[@]}" 2>&1 | grep 'warning: *each node signs its own CRL of pay-lab.*can lose 0 more'
+	"${lead[@]}" key create pay-one --purpose artifact --custody singleton --node n2 "${why[@]}" 2>&1 | grep 'warning: *only node n2 .*can lose 0 more'
+	"${lead[@]}" issuer create pay-lab "${why[@]}" 2>&1 | grep 'warning: *each node signs its own CRL of pay-lab.*can lose 0 more'
+	chancery login --ssh-key lead --out lead.token
 }
 
 check_verifier() {
-	# The page does not keep what enrol printed, so enrol again.
-	chancery consumer register pay-ledger --again --out again.enrolment 2>&1 | grep 'again.enrolment --context-out'
-	chancery consumer enrol pay-ledger --enrolment again.enrolment --context-out again.context 2>enrolled
+	export CHANCERY_CONTEXT=./pay-lead.context
+	# The page does not keep what enrol printed, so enroll again.
+	chancery consumer register pay-ledger --again --out again.token 2>&1 | grep 'again.token --context-out'
+	chancery consumer enrol pay-ledger --enrolment again.token --context-out again.context 2>enrolled
 	eval "$(sed -n 's/.*until an admin runs: //p' enrolled)"
 	chancery consumer show pay-ledger | grep 'tokens for JWTs'
-	refused 'ask an admin or operator' chancery consumer register pay-edge --key company --probe-as chancery-probe --owner pay@example.com
+	refused 'ask an admin or operator' chancery consumer register pay-edge --key dev --probe-as chancery-probe --owner pay@example.com
 	chancery consumer retire pay-ledger --comment test
-}
-
-# The pages share a cluster without a kit, so a root in the cluster stands in for the offline one.
-use_online_root() {
-	unset CHANCERY_TOKEN_FILE
-	export "${admin[@]}"
-	sed -i 's/^external .*/parent = "company-root"/; s/^escrow .*/no_escrow = true/' pay-ca.toml
+	unset CHANCERY_CONTEXT
 }
 
 check_confined() {
