@@ -26,7 +26,7 @@ func quotedVerbs(cell string) (verbs []Verb) {
 }
 
 func readDeclarations(t *testing.T) map[string]declared {
-	page, err := os.ReadFile("../../docs/reference/authorization.md")
+	page, err := os.ReadFile("../../fsm/AUTHORIZATION.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestTableAgreesWithApply(t *testing.T) {
 		}
 		d, ok := declarations[kind.String()]
 		if !ok {
-			t.Errorf("authorization.md has no row for %s: run make reference", kind)
+			t.Errorf("AUTHORIZATION.md has no row for %s: run make reference", kind)
 		}
 		found := false
 		for _, r := range Table {

@@ -17,7 +17,7 @@ import (
 // A fieldClass says what keeps a faulty leader from widening access through a field.
 type fieldClass struct {
 	name      string
-	exclusion string // the words of docs/security.md that admit what the leader can do
+	exclusion string // the words of fsm/THREATS.md that admit what the leader can do
 }
 
 var (
@@ -321,14 +321,14 @@ func TestEveryFieldIsClassified(t *testing.T) {
 }
 
 func TestExclusionsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/security.md")
+	page, err := os.ReadFile("../THREATS.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	text := strings.Join(strings.Fields(string(page)), " ")
 	for _, row := range fieldTable {
 		if !strings.Contains(text, row.class.exclusion) {
-			t.Errorf("%T: security.md does not contain %q", row.of, row.class.exclusion)
+			t.Errorf("%T: THREATS.md does not contain %q", row.of, row.class.exclusion)
 		}
 	}
 }
@@ -413,7 +413,7 @@ caller's signature, the header's actor, request ID, source and person are only t
   verified at renewal, and not when the certificate is recorded.
 - **Derived** means that nodes take the value from their state, or reject one that the state does not call for.
 - **Only narrows** means that no value grants anything without a signature.
-- **Exclusion** quotes the limit in the [security model](../security.md#a-compromised-voter). It also applies to nested fields.
+- **Exclusion** quotes the limit in the [threat model](THREATS.md#what-the-attacker-can-still-do). It also applies to nested fields.
 
 | Type | Fields | Class |
 |---|---|---|
