@@ -28,7 +28,7 @@ var installedScenarios = []string{"drill.txt", "guides.txt", "kit.txt", "migrati
 // TestRunbooksAreCovered fails if no scenario runs a command of docs/operations. The installation
 // and the disasters must be run on the installed package.
 func TestRunbooksAreCovered(t *testing.T) {
-	needsPackage := regexp.MustCompile(`^(install|lost-.*|compromised-node|total-loss)\.md#`)
+	needsPackage := regexp.MustCompile(`^(install|disaster-recovery|lost-kit|compromised-node)\.md#`)
 	type place struct {
 		link string
 		line int
