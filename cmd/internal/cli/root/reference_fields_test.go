@@ -3,6 +3,7 @@
 package root
 
 import (
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"go/ast"
@@ -121,7 +122,7 @@ var configTexts = map[string]string{
 	"tls.browser_key":               "Private key for `tls.browser_cert`. The node reloads the key and the certificate when their files change.",
 	"tls.browser_api_only":          "Present `tls.browser_cert` only on the API and Vault listeners, so that clients of the public listener do not need its CA.",
 	"tls.api_min_version":           "Oldest TLS version that the API listener accepts: `1.2` or `1.3`. With TLS 1.2, an eavesdropper can read client certificates.",
-	"trusted_proxies.api":           "IP addresses and networks of the [proxies](../operations/network.md#client-addresses) that may report a client's address to the API listener.",
+	"trusted_proxies.api":           "IP addresses and networks of the [proxies](../operations/network.md#record-client-addresses) that may report a client's address to the API listener.",
 	"trusted_proxies.api_header":    "How the proxies in `trusted_proxies.api` report a client's address: `x-forwarded-for` or `proxy-protocol`.",
 	"trusted_proxies.public":        "IP addresses and networks of the proxies that may report a client's address to the public listener.",
 	"trusted_proxies.public_header": "How the proxies in `trusted_proxies.public` report a client's address: `x-forwarded-for` or `proxy-protocol`.",
@@ -131,7 +132,7 @@ var configTexts = map[string]string{
 	"idp.proxy":                     "HTTP proxy for fetching the keys of identity providers, such as `http://proxy.example.com:3128`. The node does not read `HTTPS_PROXY`.",
 	"idp.no_proxy":                  "IP addresses and DNS names of identity providers that the node contacts without `idp.proxy`. A DNS name also matches its subdomains.",
 	"cluster.name":                  "Name that the cluster gets when it is created.",
-	"cluster.peers":                 "Addresses of the nodes that [form the cluster](../operations/bootstrap.md) on their first start. Write each as `host:port`, with the port of `listen.node`. List an odd number of nodes, in the same order everywhere.",
+	"cluster.peers":                 "Addresses of the nodes that [form the cluster](#bootstrap) on their first start. Write each as `host:port`, with the port of `listen.node`. List an odd number of nodes, in the same order everywhere.",
 	"cluster.secret_file":           "File with a secret of at least 32 bytes. The nodes in `cluster.peers` use it to authenticate each other while they form the cluster.",
 	"cluster.admin_cert":            "File with the client certificate of the new cluster's first admin. The certificate may be self-signed.",
 	"cluster.join_token_file":       "File from which a node with an empty data directory reads a join token. The server waits until the file exists.",
@@ -147,11 +148,11 @@ var configTexts = map[string]string{
 	"keystore.passphrase_file":      "File with a passphrase to use instead of `key_file`. It must be outside `data_dir`.",
 	"keystore.region":               "AWS Region in which the `awskms` driver stores keys, such as eu-west-1. That driver requires it.",
 	"keystore.endpoint":             "URL of a VPC or FIPS endpoint for the `awskms` driver. If it is empty, the node uses the public endpoint of `keystore.region`.",
-	"keystore.namespace":            "The `CLUSTER/NODE` part of the [aliases](../operations/aws-kms.md#key-names) of this node's AWS KMS keys. If it is empty, the node uses `cluster.name` and `node_name`.",
+	"keystore.namespace":            "The `CLUSTER/NODE` part of the [aliases](key-stores.md#key-names) of this node's AWS KMS keys. If it is empty, the node uses `cluster.name` and `node_name`.",
 	"keystore.concurrency":          "Maximum number of concurrent key store operations. With 0, the node finds how many its device can use, up to 64.",
 	"keystore.queue_max":            "Maximum number of operations that may wait for the key store. When the queue is full, the node rejects further requests. With 0, only the expected wait of about one second limits the queue. A small value also limits the concurrency that the node chooses.",
-	"keystore.generate_in_memory":   "If the token cannot wrap a private key, generate shared keys in the node's memory. See [Shared keys](../operations/hsm.md#shared-keys).",
-	"keystore.protect_identity":     "Encrypt the node's secrets in `data_dir` with a key from the key store. See [Identity protection](../operations/hsm.md#identity-protection).",
+	"keystore.generate_in_memory":   "If the token cannot wrap a private key, generate shared keys in the node's memory. See [Shared keys](key-stores.md#shared-keys).",
+	"keystore.protect_identity":     "Encrypt the node's secrets in `data_dir` with a key from the key store. See [Protect the node's identity](../operations/hsm.md#protect-the-nodes-identity).",
 	"backup.dir":                    "Directory for [backups](../operations/backups.md), outside `data_dir`. If unset, this node writes no backups.",
 	"backup.hook":                   "Command to run after a backup, for example to upload it. It runs without a shell, with the new files appended as arguments.",
 	"backup.hook_seconds":           "Timeout for `backup.hook`, in seconds. If the command times out, the node stops it and runs it again after a minute.",
@@ -163,6 +164,11 @@ var configTexts = map[string]string{
 	"log.format":                    "Format of the server log on stderr: `text` or `json`.",
 	"log.level":                     "Minimum log level: `debug`, `info`, `warn` or `error`.",
 }
+
+// configurationSections is the handwritten part of configuration.md.
+//
+//go:embed testdata/configuration-sections.md
+var configurationSections string
 
 func configurationPage(t *testing.T) string {
 	file := filepath.Join(t.TempDir(), "chancery.toml")
@@ -208,6 +214,8 @@ func configurationPage(t *testing.T) string {
 		"server --check-config`.")
 	writeParagraph(&b, "In the table, `listen.api` means the key `api` in the `[listen]` section. Each key affects "+
 		"only the node that reads it. For options that apply to all nodes, see [Cluster settings](settings.md).")
+	writeParagraph(&b, "After the table come the [environment variables of clients](#client-environment-variables), "+
+		"[how nodes form a cluster](#bootstrap), and the [supported platforms](#platforms).")
 	markdownTable(&b, []string{"Key", "Environment variable", "Description", "Default"}, rows)
 	writeParagraph(&b, "## Client environment variables")
 	rows = nil
@@ -221,6 +229,7 @@ func configurationPage(t *testing.T) string {
 		[]string{"`CHANCERY_PROXY`", "the URL of an [HTTP proxy](../operations/network.md#connect-through-a-proxy) for all connections to nodes"},
 		[]string{"`CHANCERY_CONFIG_DIR`", "the directory for contexts and saved logins (default `~/.config/chancery`)"})
 	markdownTable(&b, []string{"Variable", "Sets"}, rows)
+	b.WriteString(configurationSections)
 	return b.String()
 }
 
