@@ -5,7 +5,6 @@ package main
 import (
 	"cmp"
 	"os"
-	"strings"
 	"testing"
 )
 
@@ -24,14 +23,12 @@ func TestIndependentSite(t *testing.T) {
 		t.Fatalf("%d steps: %v", len(steps), err)
 	}
 	dir := t.TempDir()
-	admins := map[string]*pageRun{}
-	for _, host := range []string{"main", "site"} {
-		admins[host] = &pageRun{name: independentSitePage, dir: dir, env: os.Environ()}
-		admins[host].useCluster(startSignedCluster(t, "--nodes", "1"))
-	}
-	parent, site := admins["main"], admins["site"]
+	parent := &pageRun{name: independentSitePage, dir: dir, env: os.Environ()}
+	parent.useCluster(startSignedCluster(t, "--nodes", "1", "--demo"))
+	site := &pageRun{name: independentSitePage, dir: dir, env: os.Environ()}
+	site.useCluster(startSignedCluster(t, "--nodes", "1"))
 	site.env = append(site.env, "MAIN_DEV="+parent.getenv("DEV"), "MAIN_PUBLIC="+parent.getenv("CHANCERY_PUBLIC"))
-	site.replace = append([]string{"pki.plant.corp.test:7601", strings.TrimPrefix(site.getenv("CHANCERY_PUBLIC"), "http://")}, parent.replace...)
+	admins := map[string]*pageRun{"main": parent, "site": site}
 	parent.startShell(t)
 	site.startShell(t)
 	for _, s := range steps {
