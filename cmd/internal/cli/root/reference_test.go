@@ -280,7 +280,7 @@ func rolesPage() string {
 	b.WriteString("## Roles limited to a key pattern\n\n" +
 		"| Action | What you need |\n" +
 		"|---|---|\n" +
-		"| View issuers, certificates or registered verifiers | You need `cert.read` for issuers and certificates, and `consumer.read` for verifiers. If you have the permission on at least one key, you see them all, whatever your key pattern is. |\n" +
+		"| View CAs, certificates or registered verifiers | You need `cert.read` for CAs and certificates, and `consumer.read` for verifiers. If you have the permission on at least one key, you see them all, whatever your key pattern is. |\n" +
 		"| Create a key that gets a certificate from a CA (`key create --issuer`) | You need `key.create` on both the new key and the CA. |\n" +
 		"| Create or import a shared key, or convert a key to a shared key | You need `key.custody` on the key. If a CA in the cluster certifies the key, you need `key.custody` on that CA too. |\n" +
 		"| Run `key adopt` or `issuer create --object` | You need the `admin` role without a key pattern, because these commands can use any existing key in the HSM. |\n" +
@@ -289,8 +289,8 @@ func rolesPage() string {
 		"| Choose the custody of a key below an offline or external root, copy it, export its escrow, move a CA there, or use `cert.issue_ca` there | You need the `admin` role without a key pattern. This applies at any depth below the root. |\n" +
 		"| Move a CA to a new parent, or cross-sign a root | You need `issuer.write` on both CAs: the one that signs and the one that gets the new certificate. |\n" +
 		"| Manage a [team's service accounts](../guides/teams.md) and their tokens | You need `principal.team`, which the `admin` role on a pattern such as `pay-*` gives, and every role that the account has. |\n" +
-		"| Issue a [subordinate CA certificate](profiles.md#subordinate-cas) | You need both `key.sign` and `cert.issue_ca` on the issuer. Only admins have `cert.issue_ca`; a profile can exempt its `ca.requesters`. |\n" +
-		"| Enable or change an issuer's ACME challenges | You need `issuer.write` on the issuer, and `token.write` from a role without a key pattern. |\n" +
+		"| Issue a [subordinate CA certificate](profiles.md#subordinate-cas) | You need both `key.sign` and `cert.issue_ca` on the issuing CA. Only admins have `cert.issue_ca`; a profile can exempt its `ca.requesters`. |\n" +
+		"| Enable or change a CA's ACME challenges | You need `issuer.write` on the CA, and `token.write` from a role without a key pattern. |\n" +
 		"| Set `publish` in the policy of a JWT key whose `issuer` is an `https` URL | Keys whose `issuer` URLs have the same path are published in one JWKS. You need `key.policy` on every key in that JWKS, because their verifiers will trust your key too. |\n")
 	return b.String()
 }
