@@ -41,7 +41,7 @@ func TestPages(t *testing.T) {
 }
 
 func needsClients(page string) bool {
-	return page == "acme.md" || page == "code-signing.md" || page == "audit-evidence.md"
+	return page == "acme.md" || page == "code-signing.md" || page == "reports.md"
 }
 
 var (
@@ -97,13 +97,13 @@ func runPages(t *testing.T, include func(page string) bool) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		steps, err := parseSteps(string(text))
+		steps, err := parseSteps(withoutSection(string(text), publishingSection))
 		if err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}
 		name := filepath.Base(path)
 		runbook := filepath.Base(filepath.Dir(path)) == "operations" // see TestRunbooks
-		hasOwnTest := name == readmePage || name == caMigrationPage || name == publishingPage || name == estPage || name == keylessPage || name == independentSitePage
+		hasOwnTest := name == readmePage || name == caMigrationPage || name == estPage || name == keylessPage || name == independentSitePage
 		if len(steps) == 0 || runbook || hasOwnTest || !include(name) {
 			continue
 		}
@@ -114,6 +114,12 @@ func runPages(t *testing.T, include func(page string) bool) {
 			}
 			if name == "tutorial.md" || name == "first-certificate.md" { // their reader has a new cluster
 				env = startCluster(t, "--nodes", "1", "--demo")
+			}
+			if name == "monitoring.md" { // it shows the status of a healthy cluster
+				env = startCluster(t, "--demo")
+			}
+			if name == verifiersPage { // the other pages' revocations would wait for its consumer of the CA
+				env = startSignedCluster(t, "--demo")
 			}
 			runPage(t, name, steps, env)
 		})
@@ -140,14 +146,27 @@ const estPage = "est.md"
 // keylessPage is run by TestCosignKeyless.
 const keylessPage = "keyless-signing.md"
 
-// publishingPage is run by TestToolsPublishToS3 and TestKubernetesPublishToConfigMap.
-const publishingPage = "publishing.md"
+// The publishingSection of verifiersPage is run by TestToolsPublishToS3 and TestKubernetesPublishToConfigMap.
+const (
+	verifiersPage     = "verifiers.md"
+	publishingSection = "Publish to S3 or a ConfigMap"
+)
+
+// withoutSection blanks a top-level section of a page, so that the other lines keep their numbers.
+func withoutSection(page, heading string) string {
+	_, section, _ := strings.Cut(page, "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	return strings.Replace(page, section, strings.Repeat("\n", strings.Count(section, "\n")), 1)
+}
 
 func runPage(t *testing.T, name string, steps []step, cluster []string) {
 	p := &pageRun{name: name, dir: t.TempDir(), env: os.Environ()}
 	p.useCluster(cluster)
-	if name == "tutorial.md" || name == "verifiers.md" {
+	if name == "tutorial.md" || name == verifiersPage {
 		p.replace = append(p.replace, ":8443", strings.TrimPrefix(testport.Reserve(t), "127.0.0.1"))
+	}
+	if name == "notifications.md" {
+		p.replace = append(p.replace, "8099", strings.TrimPrefix(testport.Reserve(t), "127.0.0.1:"))
 	}
 	p.startShell(t)
 	for _, s := range steps {

@@ -58,7 +58,7 @@ func (f *fixture) testKeyCache(t *testing.T) {
 const jwksClient = createRequire(%q)('jwks-rsa');
 const crypto = require('crypto');
 const jwksUri = 'https://%s:%d/keys/web/jwks.json';
-`, dir+"/", nodeName(f.alive), f.cluster.port+1) + f.page.block("js", 1) + `
+`, dir+"/", nodeName(f.alive), f.cluster.port+1) + f.section(t, "JWKS caches").block("js", 0) + `
 (async () => {
   const kids = new Set();
   for (let round = 0; round < 10; round++) {

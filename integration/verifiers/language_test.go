@@ -50,7 +50,7 @@ func main() {
 	fmt.Println(server.ListenAndServeTLS(%[2]q, %[3]q))
 }
 
-`, f.file("root.pem"), f.file("server.pem"), f.file("server.key"), p)+f.page.block("go", 0))
+`, f.file("root.pem"), f.file("server.pem"), f.file("server.key"), p)+f.section(t, "A Go server").block("go", 0))
 	if out, err := exec.Command("go", "build", "-o", f.file("server"), source).CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
@@ -65,7 +65,7 @@ func main() {
 }
 
 func (f *fixture) startPython(t *testing.T, p int) {
-	f.start(t, exec.Command("python3", "-c", "import functools, http.server, os, ssl\n"+f.page.block("python", 0)+fmt.Sprintf(`
+	f.start(t, exec.Command("python3", "-c", "import functools, http.server, os, ssl\n"+f.section(t, "Python").block("python", 0)+fmt.Sprintf(`
 class Answer(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.send_response(200)
@@ -80,7 +80,7 @@ Server(("127.0.0.1", %d), Answer).serve_forever()
 
 func (f *fixture) startNode(t *testing.T, p int) {
 	f.start(t, exec.Command("node", "-e", "const fs = require('fs'), https = require('https');\n"+
-		"const app = (request, response) => response.end('ok');\n"+f.page.block("js", 0)+
+		"const app = (request, response) => response.end('ok');\n"+f.section(t, "Node.js").block("js", 0)+
 		fmt.Sprintf("server.listen(%d, '127.0.0.1');\n", p)))
 }
 
@@ -114,7 +114,7 @@ func (f *fixture) startJava(t *testing.T, port int) {
 			t.Fatalf("%s: %v\n%s", args[0], err, out)
 		}
 	}
-	args := append(strings.Fields(f.page.block("text", 0)),
+	args := append(strings.Fields(f.section(t, "Java").block("text", 0)),
 		"-Djava.security.properties="+f.write(t, "java.security", "ocsp.enable=true\n"),
 		"-Djavax.net.ssl.keyStore="+f.file("server.p12"), "-Djavax.net.ssl.keyStorePassword="+password,
 		"-Djavax.net.ssl.trustStore="+f.file("root.p12"), "-Djavax.net.ssl.trustStorePassword="+password,

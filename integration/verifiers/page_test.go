@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// page is a guide, or a section of one, whose lines people copy.
+// page is a section of the guide, whose lines people copy.
 type page struct {
 	t        *testing.T
 	name     string
@@ -17,35 +17,34 @@ type page struct {
 	replacer *strings.Replacer // from its folder and addresses to those of this test
 }
 
-func readGuide(t *testing.T, name string) string {
+// readSection reads a section of docs/guides/verifiers.md, up to the next heading of any level.
+func readSection(t *testing.T, heading string, replace ...string) *page {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/guides/" + name)
+	guide, err := os.ReadFile("../../docs/guides/verifiers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(b)
-}
-
-// readPage reads docs/guides/revocation-checking.md.
-func readPage(t *testing.T, files string, publicPort int) *page {
-	t.Helper()
-	const name = "revocation-checking.md"
-	return &page{t, name, readGuide(t, name), strings.NewReplacer("/etc/ssl/edge/", files+"/", "/var/lib/chancery-crl/edge/", files+"/",
-		clusterName+":7601", fmt.Sprintf("%s:%d", clusterName, publicPort))}
-}
-
-// readRecipe reads a section of docs/guides/verifiers.md. It replaces the guide's directories with files,
-// and then the given pairs of strings.
-func readRecipe(t *testing.T, heading, consumer, files string, replace ...string) *page {
-	t.Helper()
-	_, text, found := strings.Cut(readGuide(t, "verifiers.md"), "# "+heading+"\n")
+	_, text, found := strings.Cut(string(guide), "# "+heading+"\n")
 	if !found {
 		t.Fatalf("verifiers.md has no heading %q", heading)
 	}
 	text, _, _ = strings.Cut(text, "\n##")
-	text = strings.ReplaceAll(text, "\n   ```", "\n```") // in a list
+	return &page{t, "verifiers.md, " + heading, text, strings.NewReplacer(replace...)}
+}
+
+// readRecipe reads a section that uses the agent. It replaces the guide's directories with files,
+// and then the given pairs of strings.
+func readRecipe(t *testing.T, heading, consumer, files string, replace ...string) *page {
+	t.Helper()
 	directories := []string{"/etc/ssl/tls/", files + "/", "/var/lib/chancery-consumer/" + consumer + "/", files + "/", "/etc/openvpn/", files + "/"}
-	return &page{t, "verifiers.md, " + heading, text, strings.NewReplacer(append(directories, replace...)...)}
+	return readSection(t, heading, append(directories, replace...)...)
+}
+
+// section returns a section whose server uses the file of crl fetch, or the cluster's public port.
+func (f *fixture) section(t *testing.T, heading string) *page {
+	t.Helper()
+	return readSection(t, heading, "/etc/ssl/tls/", f.files+"/", "/var/lib/chancery-crl/tls/", f.files+"/",
+		clusterName+":7601", fmt.Sprintf("%s:%d", clusterName, f.cluster.port+1))
 }
 
 // recipe returns a server's section of the verifier guide.

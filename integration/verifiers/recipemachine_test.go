@@ -21,10 +21,11 @@ import (
 
 // A machine runs the server of a recipe and its agent, in one directory.
 type machine struct {
-	fixture // its page is the recipe's section
-	recipe  recipe
-	port    int
-	admin   credential // for recipe.prepare
+	fixture
+	recipe recipe
+	page   *page // the recipe's section
+	port   int
+	admin  credential // for recipe.prepare
 
 	connections atomic.Int32 // counts the logins to OpenVPN
 }
@@ -42,11 +43,12 @@ func newMachine(t *testing.T, c *cluster, r recipe, broken bool) *machine {
 
 // enrol types the guide's commands for the recipe, and copies the context file to the machine.
 func (m *machine) enrol(t *testing.T) {
-	commands := strings.ReplaceAll(readRecipe(t, "Register a verifier", "nginx", m.files, "nginx", m.recipe.consumer).block("console", 0), "$ ", "")
+	register := readSection(t, "Register a verifier", "nginx", m.recipe.consumer, "--key dev", "--key "+x509CA)
+	commands := strings.ReplaceAll(register.block("console", 0), "$ ", "")
 	switch {
 	case strings.Contains(m.page.text, "consumer register"):
 		commands = m.page.block("sh", 0)
-	case strings.Contains(m.page.text, "Enrol without `--probe-key`"):
+	case strings.Contains(m.page.text, "Enroll without `--probe-key`"):
 		commands = strings.Replace(commands, " --probe-key", "", 1)
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `chancery() { "$CHANCERY_PROGRAM" "$@"; }`+"\nexec 2>&1\n"+commands)

@@ -44,13 +44,13 @@ func (f *fixture) commandProbe(command string) []string {
 
 var services = map[string]func(t *testing.T, f *fixture, port int) service{
 	"nginx": func(t *testing.T, f *fixture, port int) service {
-		p := f.nginx(t, port, f.page.block("nginx", 0)+f.recipe(t, "nginx").block("nginx", 0))
+		p := f.nginx(t, port, f.section(t, "nginx with OCSP").block("nginx", 0)+f.recipe(t, "nginx").block("nginx", 0))
 		return service{login: httpGet("/"), probe: f.loginProbe(port), reload: signal(p, syscall.SIGHUP)}
 	},
 	"apache": func(t *testing.T, f *fixture, port int) service {
 		f.write(t, "index.html", "ok")
 		ticketKey := f.write(t, "ticket.key", strings.Repeat("k", 48)) // survives a reload
-		p := f.apache(t, port, "SSLSessionTicketKeyFile "+ticketKey+"\n"+f.page.block("apache", 0))
+		p := f.apache(t, port, "SSLSessionTicketKeyFile "+ticketKey+"\n"+f.section(t, "Apache").block("apache", 0))
 		return service{login: httpGet("/"), probe: handshakeProbe(port), reload: signal(p, syscall.SIGUSR1)}
 	},
 	"haproxy": func(t *testing.T, f *fixture, port int) service {
@@ -136,7 +136,6 @@ func TestReportAgreesWithServers(t *testing.T) {
 // newConsumerFixture creates an issuer and its consumer with one name, and installs the CRLs.
 func newConsumerFixture(t *testing.T, c *cluster, name string) *fixture {
 	f := &fixture{cluster: c, files: publicDir(t)}
-	f.page = readPage(t, f.files, c.port+1)
 	if err := os.Mkdir(f.file("keys"), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -109,7 +109,7 @@ func (f *fixture) nginx(t *testing.T, port int, lines string) *os.Process {
 }
 
 func (f *fixture) testNginx(t *testing.T) {
-	stapling := f.page.block("nginx", 0)
+	stapling := f.section(t, "nginx with OCSP").block("nginx", 0)
 	own := strings.Join(strings.SplitAfter(stapling, "\n")[:2], "") // certificate and key
 	t.Run("stapling", func(t *testing.T) {
 		good, revoked := freePort(t, "127.0.0.1"), freePort(t, "127.0.0.1")
@@ -140,7 +140,7 @@ func (f *fixture) testNginx(t *testing.T) {
 			time.Sleep(200 * time.Millisecond)
 		}
 	})
-	for name, recipe := range recipes(f.recipe(t, "nginx").block("nginx", 0), f.page.block("nginx", 1)) {
+	for name, recipe := range recipes(f.recipe(t, "nginx").block("nginx", 0), f.section(t, "nginx with OCSP").block("nginx", 1)) {
 		t.Run(name, func(t *testing.T) {
 			port := freePort(t, "127.0.0.1")
 			f.nginx(t, port, own+recipe)
@@ -156,7 +156,7 @@ func recipes(crl, ocsp string) map[string]string {
 }
 
 func (f *fixture) testApache(t *testing.T) {
-	for name, recipe := range recipes(f.page.block("apache", 0), f.page.block("apache", 1)) {
+	for name, recipe := range recipes(f.section(t, "Apache").block("apache", 0), f.section(t, "Apache").block("apache", 1)) {
 		t.Run(name, func(t *testing.T) {
 			port := freePort(t, "127.0.0.1")
 			f.apache(t, port, recipe)

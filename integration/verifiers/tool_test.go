@@ -43,7 +43,7 @@ func (f *fixture) testTools(t *testing.T) {
 			return append(append([]string{"-d", db, "-pp", "-u", "0"}, how...), "-a", c, "-a", ca)
 		})
 	}
-	java := f.write(t, "Check.java", f.page.block("java", 0))
+	java := f.write(t, "Check.java", f.section(t, "Java").block("java", 0))
 	for name, judge := range map[string]tool{
 		"openssl, CRL from the certificate's address": command(": OK", "openssl", func(c string) []string {
 			return []string{"verify", "-crl_download", "-crl_check", "-CAfile", root, "-untrusted", c, c}

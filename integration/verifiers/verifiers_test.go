@@ -19,7 +19,6 @@ import (
 type fixture struct {
 	cluster *cluster
 	files   string
-	page    *page
 	alive   int      // a node that is, when the signer is dead
 	tokens  []string // of key "web", each with a key pair of its own
 }
@@ -53,7 +52,6 @@ func TestVerifiers(t *testing.T) {
 func build(t *testing.T) *fixture {
 	c := startCluster(t)
 	f := &fixture{cluster: c, files: publicDir(t)}
-	f.page = readPage(t, f.files, c.port+1)
 	c.until("issuer", "create", "edge", "--owner", "pki@example.com", "--reason", "servers and their clients")
 	c.until("issuer", "show", "edge", "--roots", f.file("root.pem"))
 	signer := f.rootHolder(t)
@@ -71,7 +69,6 @@ func build(t *testing.T) *fixture {
 func TestOfflineRoot(t *testing.T) {
 	c := startCluster(t)
 	f := &fixture{cluster: c, files: t.TempDir()}
-	f.page = readPage(t, f.files, c.port+1)
 	passphrase := "--password-file=" + f.write(t, "passphrase", "a passphrase for tests\n")
 	c.run("ceremony", "init", "kit", "--name", "Example Root CA", passphrase)
 	c.run("cluster", "bootstrap", "prod", "--kit", "kit.pub", "--peers", address(1), "--tls-host", clusterName, "--no-wait") // for escrow.pub

@@ -1,7 +1,5 @@
 # integration/verifiers runs the recipes with their real servers.
 PATH=$PWD:$PATH:/usr/sbin
-why=(--custody shared --no-escrow --owner ops@example.com --reason test)
-chancery issuer create tls "${why[@]}"
 
 clean_up() {
 	[[ -z ${agent:-} ]] || stop_agent "$agent"
@@ -22,9 +20,7 @@ accept_enrolment() { eval "$(grep -Eo 'chancery consumer register .* --accept-en
 
 start_nginx() {
 	local run=(chancery --context ./consumer-nginx.context consumer run nginx --format crl --roots root.pem --out crls.pem)
-	chancery cert issue --issuer tls --dns localhost --out server.pem --key-out server.key --root-out root.pem
-	chancery cert issue --issuer tls --profile client --cn alice --out laptop.pem --key-out laptop.key
-	"${run[@]}" --once
+	chancery cert issue localhost --issuer dev --out server.pem --key-out server.key
 	cat >nginx.conf <<-'END'
 		pid nginx.pid; error_log error.log; events {}
 		http {
@@ -39,12 +35,20 @@ start_nginx() {
 	agent=$!
 }
 
+check_verifiers() {
+	openssl verify -crl_download -crl_check -CAfile root.pem -untrusted issuer.pem phone.pem
+	ocsptool --ask --load-cert phone.pem --load-issuer issuer.pem | grep 'OCSP Response: Success'
+	chancery cert revoke phone.pem --reason keyCompromise
+	refused revoked vfychain -d sql:. -pp -u 0 -g leaf -m ocsp -s failIfNoInfo -m crl -s failIfNoInfo \
+		-a phone.pem -a issuer.pem
+}
+
 # check_updater runs the page's options against an updater that reads its key only when it restarts.
 check_updater() {
 	printf '#!/bin/sh\ncp plugins.pub loaded.pub\n' >systemctl
 	printf '#!/bin/sh\nopenssl dgst -sha256 -verify loaded.pub -signature "$3" "$2"\n' >updaterctl
 	chmod +x systemctl updaterctl
-	chancery key create plugins --purpose artifact "${why[@]}"
+	chancery key create plugins --purpose artifact --custody shared --no-escrow --owner ops@example.com --reason test
 	chancery consumer register updater --key plugins --owner ops@example.com --out updater.enrolment
 	chancery consumer enrol updater --enrolment updater.enrolment --context-out updater.context
 	local reload
