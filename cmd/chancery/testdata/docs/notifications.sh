@@ -1,6 +1,15 @@
+# The page's first messages wait until its stand-in starts, as after an outage.
+check_stand_in() {
+	python3 receiver.py >stand-in.log &
+	local stand_in=$!
+	eventually grep '^cert.revoked: certificate .* for chat.test$' stand-in.log
+	chancery cluster set webhooks=none
+	stop_agent "$stand_in"
+}
+
 # Creates something to remind of before the webhook exists, so that no list changes after its first message.
 start_slack() {
-	start_receiver slack.json
+	start_receiver teams.json
 	local carol=(--owner carol@example.com --reason test)
 	chancery issuer create legacy --root --validity 20d "${carol[@]}"
 	chancery issuer create foreign --root --validity 20d --owner other@example.com --reason test
@@ -10,7 +19,20 @@ start_slack() {
 	chancery key create bundles --purpose artifact "${carol[@]}"
 }
 
-has_message() { jq -r .text received | grep -- "$1"; }
+# The receiver gets Slack's JSON and signed events, one on each line.
+has_message() { grep '^{' received | jq -r .text | grep -- "$1"; }
+
+has_event() {
+	grep -v '^{' received |
+		jq -Rr 'split(".")[1] | gsub("-"; "+") | gsub("_"; "/") | @base64d | fromjson | "\(.kind) \(.key) \(.webhook)"' |
+		grep -x "$1 plugins siem"
+}
+
+# use_receiver FILE points the file's webhooks at the receiver of start_slack.
+use_receiver() {
+	jq ".webhooks[].url = \"http://127.0.0.1:$(<port)/hook\"" "$1" >local.json
+	mv local.json "$1"
+}
 
 # hides_url COMMAND... checks that a command prints the webhook without its URL's path.
 hides_url() { "$@" >printed 2>&1 && grep '#redacted' printed && ! grep /hook printed; }
@@ -30,7 +52,7 @@ check_messages() {
 	chancery cluster show -o json | check_json '.settings.webhooks[0].url | endswith("/hook")'
 
 	for empty in '[]' '[""]' null; do
-		jq "{settings: (.webhooks[0].owners = $empty)}" slack.json >empty.json
+		jq "{settings: (.webhooks[0].owners = $empty)}" teams.json >empty.json
 		refused owners chancery cluster set --file empty.json
 		refused owners chancery apply -f empty.json
 	done
@@ -38,6 +60,14 @@ check_messages() {
 	chancery principal add carol --role auditor
 	chancery principal revoke carol --compromised --plan | grep 'carol@example.com still owns'
 	chancery principal revoke carol | grep 'carol@example.com still owns these keys: bundles, legacy'
+}
+
+check_delivery() {
+	chancery key create plugins --purpose artifact --owner other@example.com --reason 'sign plugins'
+	chancery key revoke plugins --reason superseded
+	eventually has_event key.revoked
+	has_event key.created
+	chancery cluster set --file teams.json # for check_handover
 }
 
 check_handover() {
