@@ -1,10 +1,23 @@
 chancery principal add site-deploy --role signer:site
 chancery token create site-deploy --out site.token
-commit() { git -c user.name=dev -c user.email=dev@example.com commit -qm "$1"; }
+export GIT_{AUTHOR,COMMITTER}_NAME=dev GIT_{AUTHOR,COMMITTER}_EMAIL=dev@example.com
+commit() { git commit -qm "$1"; }
 git init -q
 echo "CHANCERY_TOKEN=$(cat site.token)" >deploy.env
 git add deploy.env
 commit 'add a token'
+
+check_token() {
+	local code=0 line
+	git log -p --all --text --diff-merges=first-parent | chancery scan --leaked - >found 2>&1 || code=$?
+	cat found
+	((code == 5))
+	for line in ', file deploy.env, commit ' 'kind: *api_token' 'status: *good' 'owner: *site-deploy' \
+		'chancery token revoke .* --compromised' 'chancery cert list --source token:' \
+		'matches: 1; skipped: 0' 'leaked and still valid: 1; revoked or withdrawn: 0'; do
+		grep -- "$line" found
+	done
+}
 
 # The token is only on a branch that a shallow clone omits.
 check_recipe() {
@@ -62,10 +75,11 @@ check_hook() {
 	refused 'leaked and still valid' commit 'add the token again'
 }
 
-create_inventory_files() {
-	mkdir -p app/deploy app/testdata prod
-	ssh-keygen -q -t ed25519 -N '' -f app/deploy/id_ed25519
-	mv app/deploy/id_ed25519.pub prod/authorized_keys
-	openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out app/testdata/server.key
+check_trusted_ca() {
+	openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out app/server.key
 	openssl req -x509 -newkey ed25519 -nodes -keyout /dev/null -subj /CN=corp -out prod/ca.pem
+	refused 'exposed keys: 1' chancery scan --all --offline --leaked app --trusted prod/authorized_keys --trusted prod/ca.pem >found
+	grep 'private *ECDSA-P256 *app/server.key:1' found
+	grep 'exposed: 1; private: 2; trusted: 1; public: 0' found
+	grep 'compared with 2 keys in 2 trusted sources' found
 }
