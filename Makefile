@@ -285,7 +285,7 @@ bench-release: deps-test build ## this source beside the last RELEASE; fails if 
 # The PKCS#11 driver on devices. `make test` runs its conformance suite on SoftHSM, and `make extended` on NSS.
 
 .PHONY: hsm
-hsm: deps ## the PKCS#11 driver on SoftHSM, NSS, imitated devices and a TPM, or on the one you name (docs/operations/hsm.md)
+hsm: deps ## the PKCS#11 driver on SoftHSM, NSS, imitated devices and a TPM, or on the one you name (docs/reference/key-stores.md)
 	go test -tags extended -vet=off -count=1 -run 'TestConformance(OfNSS)?$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11
 	go test -tags devices -count=1 -run 'TestProductionLayoutOnProfiles$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 	@if [[ -n "$${CHANCERY_TEST_PKCS11_MODULE:-}" ]]; then run=; else scripts/test/deps-hsm; run=scripts/test/with-tpm; fi; \

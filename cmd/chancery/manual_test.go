@@ -93,7 +93,10 @@ func TestGuidesEndWithLimits(t *testing.T) {
 
 // TestOnlyUpgradePageHasHistory looks for the commits and the state formats of releases on other pages.
 func TestOnlyUpgradePageHasHistory(t *testing.T) {
-	commits := regexp.MustCompile(`\b[0-9][0-9a-f]{6,7}\b|\b[a-f][0-9][0-9a-f]{5,6}\b`).FindAllString(readText(t, upgradePage), -1)
+	var commits []string
+	for _, row := range regexp.MustCompile(`(?m)^\| [0-9.]+ \| ([0-9a-f]+) \|`).FindAllStringSubmatch(readText(t, upgradePage), -1) {
+		commits = append(commits, row[1])
+	}
 	if len(commits) < 6 {
 		t.Fatalf("the upgrade page lists only the commits %q", commits)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestGuidesInstalled follows four guides and the procedures of nodes.md on the production layout.
+// TestGuidesInstalled follows four guides and the procedures of maintenance.md on the production layout.
 func TestGuidesInstalled(t *testing.T) {
 	if err := os.CopyFS("/run/shared/docs", os.DirFS("testdata/docs")); err != nil {
 		t.Fatal(err)

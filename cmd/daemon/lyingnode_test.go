@@ -53,7 +53,7 @@ type liarCase struct {
 	continues bool              // it has several steps, so its changes appear to succeed
 	plan      command.Body      // what the node asks it to sign, if the real cluster would refuse the request
 	answers   map[string]string // responses to unsigned changes, by path
-	// chosen lists the lines of the statement that docs/reference/signed-changes.md leaves to the node.
+	// chosen lists the lines of the statement that fsm/THREATS.md leaves to the node.
 	chosen []string
 	// later are real commands after which a withheld signature must be void.
 	later []string

@@ -220,7 +220,7 @@ func (c *comparison) compareVault(in *inputs) (err error) {
 		report.idle(idle)
 	}
 	report.footer()
-	report.printf("The products do not do the same work: see docs/performance.md.\n\n")
+	report.printf("The products do not do the same work: see integration/bench/README.md.\n\n")
 	return nil
 }
 

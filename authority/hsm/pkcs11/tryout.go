@@ -51,7 +51,7 @@ func (w *worker) reject(spec hsm.Spec, why error) error {
 // nameless handles a key pair that was made and cannot be found by its id, because the token
 // has stored only a part of it. Such objects must not remain.
 func (w *worker) nameless(spec hsm.Spec) error {
-	why := fmt.Errorf("%s: %w: the token does not keep a CKA_ID of 16 bytes. For a YubiHSM 2 see docs/operations/hsm.md", spec.Alg, hsm.ErrUnsupported)
+	why := fmt.Errorf("%s: %w: the token does not keep a CKA_ID of 16 bytes. For a YubiHSM 2 see docs/reference/key-stores.md", spec.Alg, hsm.ErrUnsupported)
 	if w.undo == nil {
 		return why
 	}

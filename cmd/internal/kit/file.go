@@ -35,7 +35,7 @@ const title = `This Chancery kit has custodians. Open it with a release that has
 // filePart matches a label or an age block, in text whose white space is single spaces.
 var filePart = regexp.MustCompile(`\[ ?(threshold|custodian|keys) ?(?:: ?([^\[\]]*?) ?)?\]|` + armor.Header + `([^-\[]*)`)
 
-// A File is a kit that has not been decrypted. docs/operations/ceremony.md describes the format.
+// A File is a kit that has not been decrypted. docs/reference/recovery.md describes the format.
 type File struct {
 	name    string
 	body    []byte   // an age file

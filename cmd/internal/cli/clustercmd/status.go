@@ -79,7 +79,7 @@ func readStatus(s *cmdutil.Session) (*wire.Status, error) {
 	if gone, ok := errors.AsType[*client.Unavailable](err); ok && wire.CodeOf(gone.Err) == "" && !gone.UntrustedCertificate && !gone.DifferentCluster && !gone.OutsideValidity {
 		// The default hint would be this command.
 		return nil, &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{
-			Hint: "check --addr and that the nodes are running: systemctl status chancery; if all are lost, see docs/operations/total-loss.md"}}
+			Hint: "check --addr and that the nodes are running: systemctl status chancery; if all are lost, see docs/operations/disaster-recovery.md#total-loss"}}
 	}
 	if wire.CodeOf(err) != wire.Behind {
 		return st, err

@@ -157,7 +157,7 @@ func eventsPage(t *testing.T) string {
 	var b strings.Builder
 	writeParagraph(&b, "# Events")
 	writeParagraph(&b, "Stream events with `chancery events --follow`. Filter them by kind (`--kind key.revoked`) or "+
-		"by group (`--kind key`). [Webhooks](../guides/webhooks.md) receive the same events, signed "+
+		"by group (`--kind key`). [Webhooks](../guides/notifications.md#send-signed-events-to-another-system) receive the same events, signed "+
 		"and in order. Event kinds are never renamed.")
 	var rows [][]string
 	for _, k := range state.EventKinds() {
