@@ -68,7 +68,7 @@ func (s *Service) formatWarning(v *state.View, next uint64) string {
 	current := v.Cluster().Format
 	if current < command.Format7 && next >= command.Format7 {
 		warnings = append(warnings, olderCLIWarning)
-	} else if current < command.Format8 && next >= command.Format8 {
+	} else if next > current && next >= command.Format8 {
 		warnings = append(warnings, format7CLIWarning)
 	}
 	if current < command.Format6 && next >= command.Format6 && len(v.NodeCAs(s.Now())) > 1 {

@@ -115,6 +115,14 @@ func TestRaiseToFormat7WarnsAboutOlderCLIs(t *testing.T) {
 	}
 }
 
+func TestRaiseFromLastReleaseWarnsAboutOlderCLIs(t *testing.T) {
+	f := buildWithFormat(t, command.MaxFormat-1)
+	raise, err := f.service.NextFormatRaise(f.ledger.View())
+	if err != nil || !strings.Contains(raise.Warning, "an older CLI cannot read snapshots or backups") {
+		t.Errorf("before the raise: got %+v, %v; want a warning about older CLIs", raise, err)
+	}
+}
+
 func TestFormatWaitsADayAfterRemovalOfHoldingNode(t *testing.T) {
 	f := buildWithFormat(t, command.MaxFormat-1)
 	n := f.ledger.View().Node(f.node2)
