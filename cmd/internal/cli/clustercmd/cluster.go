@@ -236,6 +236,7 @@ func newCmdClusterSet() *cmdutil.Command {
 			"chancery cluster set max_token_ttl=90d",
 			"chancery cluster set public_url=http://pki.example.com lease=5s",
 			"chancery cluster set --file rules.json",
+			"chancery cluster set --file webhooks.json",
 		},
 		Terms: settingTerms(),
 		Flags: []cmdutil.Flag{

@@ -104,6 +104,7 @@ func TestUsageErrors(t *testing.T) {
 		"backup create FILE":                   "did you mean chancery snapshot save or chancery backup now?",
 		"user revoke ada":                      "did you mean principal?",
 		"key export ci --public --format jwks": "exports public keys without any flag",
+		"webhook add slack":                    "example: chancery cluster set --file webhooks.json",
 		"kv get password":                      "does not store secrets",
 
 		// A line break after the word shows that nothing is suggested.

@@ -198,7 +198,7 @@ func (s suggestion) advice() []string {
 }
 
 // example returns the first example that runs the command. It prefers one that has s.flag, and then
-// the one with the most typed words.
+// the one with the most typed words. A word that only begins one of the example's breaks a tie.
 func (s suggestion) example() string {
 	var best string
 	var bestRank []int
@@ -206,13 +206,16 @@ func (s suggestion) example() string {
 		if !strings.Contains(example, "chancery "+s.name) {
 			continue
 		}
-		fields, rank := strings.Fields(example), []int{0, 0}
+		fields, rank := strings.Fields(example), []int{0, 0, 0}
 		if s.flag != "" && slices.Contains(fields, "--"+s.flag) {
 			rank[0] = 1
 		}
 		for _, word := range splitWords(s.typed) {
 			if slices.Contains(fields, word) || slices.Contains(fields, "--"+word) {
 				rank[1]++
+			}
+			if strings.Contains(example, " "+word) {
+				rank[2]++
 			}
 		}
 		if slices.Compare(rank, bestRank) > 0 {
