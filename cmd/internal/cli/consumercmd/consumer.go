@@ -90,12 +90,12 @@ func newCmdConsumerRegister() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "register",
 		Args:    "NAME",
-		Summary: "register a verifier and print its one-time enrolment token",
+		Summary: "register a verifier and print its one-time enrollment token",
 		Description: `
 			Specify both --owner and --key, unless you are updating a registered verifier.
 
 			With --jwt, the verifier logs in with a JWT, such as a pod's service account token, and gets
-			no enrolment token. That also requires the permission principal.write and its approvals.
+			no enrollment token. That also requires the permission principal.write and its approvals.
 			The rules replace any earlier ones, and must not overlap those of another principal.
 
 			With --probe-as, the cluster issues certificates or JWTs for that name to the verifier's
@@ -105,10 +105,10 @@ func newCmdConsumerRegister() *cmdutil.Command {
 			has a test identity.
 
 			--replace and --again keep the test identity. If you change one of its names, the verifier
-			must enrol again. To remove it, pass --probe-as ''. The other --probe options take '' too.`,
+			must enroll again. To remove it, pass --probe-as ''. The other --probe options take '' too.`,
 		Examples: []string{
-			"chancery consumer register eu --owner web@example.com --key web --out eu.enrolment",
-			"chancery consumer register intranet --owner ops@example.com --key corp --probe-as chancery-probe --out enrolment",
+			"chancery consumer register eu --owner web@example.com --key web --out eu.enrollment",
+			"chancery consumer register intranet --owner ops@example.com --key corp --probe-as chancery-probe --out intranet.token",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("owner", "record `OWNER` as the person or team responsible for the consumer"),
@@ -132,10 +132,10 @@ func newCmdConsumerRegister() *cmdutil.Command {
 			cmdutil.String("probe-issuer", "set the iss claim of the probe's JWTs to `ISSUER`").AllowEmpty().DefaultText("that of the key's policy"),
 			cmdutil.Bool("clients-only", "record that the verifier checks the certificates of clients, and never those of servers"),
 			cmdutil.Bool("no-probe", "record that no probe exists for this kind of verifier"),
-			cmdutil.String("accept-enrolment", "let the enrolment with `DIGEST` use the test identity; consumer enrol prints it if changes must be signed"),
-			cmdutil.OutputFile("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
+			cmdutil.String("accept-enrolment", "let the enrollment with `DIGEST` use the test identity; consumer enrol prints it if changes must be signed"),
+			cmdutil.OutputFile("out", "write the enrollment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
-			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),
+			cmdutil.Bool("again", "update an existing consumer and create a new enrollment token"),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
@@ -231,7 +231,7 @@ func registered(s *cmdutil.Session, r *wire.RegisterConsumer, reg *wire.Consumer
 		if err := file.Write(reg.EnrolmentToken, "chancery consumer register "+s.Arg(0)+" --again --out FILE"); err != nil {
 			return err
 		}
-		s.Receiptf("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s%s", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), shell.Quote(out), enrolOutput(r, "TOKENFILE"))
+		s.Receiptf("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s%s", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), shell.Quote(out), enrolOutput(r))
 		return operation.FinishWith(s, func(op *wire.Operation) error {
 			v := operation.Result(s, op)
 			addEnrolment(r, v.Summary, reg, out)
@@ -247,28 +247,34 @@ func registered(s *cmdutil.Session, r *wire.RegisterConsumer, reg *wire.Consumer
 	if !s.ReplacesReceipts() {
 		s.Warn(reg.Warnings)
 	}
-	s.Receiptf("use this enrolment token once, before %s, on the verifier's machine: chancery consumer enrol %s%s", output.Time(reg.EnrolmentExpiresAt), s.Arg(0), enrolOutput(r, "TOKENFILE"))
+	s.Receiptf("use this enrolment token once, before %s, on the verifier's machine: chancery consumer enrol %s%s", output.Time(reg.EnrolmentExpiresAt), s.Arg(0), enrolOutput(r))
 	return s.WriteFile("-", []byte(reg.EnrolmentToken+"\n"), 0)
 }
 
 // addEnrolment explains how to use the enrolment token. file is empty if the token was printed.
 func addEnrolment(r *wire.RegisterConsumer, summary *output.Summary, reg *wire.ConsumerRegistration, file string) {
 	name := r.Name
-	summary.AddSentence("The enrolment token works once, and expires " + output.Relative(reg.EnrolmentExpiresAt.Time()) + ".")
-	summary.AddField("Enrolment token", file)
+	summary.AddSentence("The enrollment token works once, and expires " + output.Relative(reg.EnrolmentExpiresAt.Time()) + ".")
+	summary.AddField("Enrollment token", file)
 	command := "chancery consumer enrol " + name
 	if file != "" {
 		command += " --enrolment " + shell.Quote(file)
 	}
-	summary.ReplaceNext(output.Step{Label: "On its machine, run", Command: command + enrolOutput(r, name+".token")})
+	summary.ReplaceNext(output.Step{Label: "On its machine, run", Command: command + contextOutput(r)})
 }
 
-// enrolOutput returns the output flags to suggest for consumer enrol.
-func enrolOutput(r *wire.RegisterConsumer, tokenFile string) string {
-	switch {
-	case r.TestIdentity == nil:
-		return " --out " + tokenFile
-	case r.TestIdentity.Audience != "" && len(r.Keys) == 1: // a JWT key, whose probe needs no private key
+// enrolOutput returns the output flags that a receipt suggests for consumer enrol.
+func enrolOutput(r *wire.RegisterConsumer) string {
+	if r.TestIdentity == nil {
+		return " --out TOKENFILE"
+	}
+	return contextOutput(r)
+}
+
+// contextOutput returns the flags with which consumer enrol writes a context file.
+func contextOutput(r *wire.RegisterConsumer) string {
+	// The probe of a JWT key needs no private key.
+	if r.TestIdentity == nil || (r.TestIdentity.Audience != "" && len(r.Keys) == 1) {
 		return " --context-out " + r.Name + ".context"
 	}
 	return " --probe-key --context-out " + r.Name + ".context"
@@ -422,7 +428,7 @@ func newCmdConsumerEnrol() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "enrol",
 		Args:    "NAME",
-		Summary: "exchange a one-time enrolment token for a verifier's API token",
+		Summary: "exchange a one-time enrollment token for a verifier's API token",
 		Description: `
 			Run this command on the verifier's machine. It writes the API token to the --out file.
 			In later commands, pass that file with --token-file. Alternatively, --context-out writes a
@@ -432,12 +438,12 @@ func newCmdConsumerEnrol() *cmdutil.Command {
 			--probe-key. The context file then also has the probe's private key, so copy the same file
 			to each of the verifier's machines. A new probe key replaces the previous one.`,
 		Examples: []string{
-			"chancery consumer enrol eu --enrolment eu.enrolment --out eu.token",
-			"chancery consumer enrol eu --enrolment eu.enrolment --context-out eu.context",
-			"chancery consumer enrol intranet --enrolment enrolment --probe-key --context-out intranet.context",
+			"chancery consumer enrol eu --enrolment eu.enrollment --out eu.token",
+			"chancery consumer enrol eu --enrolment eu.enrollment --context-out eu.context",
+			"chancery consumer enrol intranet --enrolment intranet.token --probe-key --context-out intranet.context",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.InputFile("enrolment", "read the enrolment token from `FILE`, or - for stdin").Default("-"),
+			cmdutil.InputFile("enrolment", "read the enrollment token from `FILE`, or - for stdin").Default("-"),
 			cmdutil.OutputFile("out", "write the API token to a new `FILE` with mode 0600; required without --context-out"),
 			cmdutil.ContextOutFlag(),
 			cmdutil.Bool("probe-key", "generate the private key of the test identity, and write it to the --context-out file"),
