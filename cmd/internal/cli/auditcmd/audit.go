@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/audit"
@@ -168,6 +169,9 @@ func verifyAuditDir(s *cmdutil.Session, dir string) error {
 		anchors = append(anchors, h)
 	}
 	r, err := audit.Verify(dir, anchors...)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; --dir needs the files of a node's journal, and cannot read the output of audit export", err)
+	}
 	if err != nil && !errors.Is(err, audit.ErrBroken) {
 		return err
 	}

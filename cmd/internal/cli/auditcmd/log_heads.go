@@ -229,6 +229,9 @@ func (p *headPolicy) check(heads []signedHead, t *tree, result *logResult) error
 	signers := groups[best]
 	if len(signers) < p.quorum {
 		cause := fmt.Sprintf("%d of the %d listed nodes signed these %d events, but %d must", len(signers), len(p.nodes), t.size, p.quorum)
+		if !slices.ContainsFunc(heads, func(h signedHead) bool { return h.covers(t) }) {
+			ignored = append(ignored, "the dump was edited, or the heads are from another dump; request both files again")
+		}
 		return cmdutil.CheckFailedf("%s", strings.Join(append([]string{cause}, ignored...), "; "))
 	}
 	times := slices.SortedFunc(maps.Values(signers), time.Time.Compare)
