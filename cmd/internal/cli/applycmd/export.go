@@ -23,7 +23,7 @@ func NewCmdExport() *cmdutil.Command {
 			'chancery key export'.`,
 		Examples: []string{"chancery export > all.toml"},
 		Flags: []cmdutil.Flag{
-			cmdutil.Bool("consumers", "include registered verifiers; older releases of 'chancery apply' reject such a file"),
+			cmdutil.Bool("consumers", "include registered verifiers"),
 		},
 		Run: runExport,
 	}
