@@ -39,6 +39,8 @@ type renewer struct {
 	drawn  time.Time     // when id was made
 	fails  int           // in a row
 	stale  bool          // the server has not loaded the newest file yet
+
+	reloadFailed bool // the last call of loaded failed
 }
 
 // A renewable is an X.509 or SSH certificate as the renewer sees it.
@@ -117,7 +119,12 @@ func (r *renewer) step(ctx context.Context) (time.Duration, error) {
 	if r.stale {
 		if err := r.loaded(ctx); err != nil { // keep renewing: a failed reload must not let the certificate expire
 			wait = r.failed("the server has not loaded the certificate; will retry", err, left/4)
+			r.reloadFailed = true
 		} else {
+			if r.reloadFailed {
+				r.log.Info("the --exec command has succeeded after a retry", "file", r.file)
+			}
+			r.reloadFailed = false
 			r.stale, r.fails = false, 0
 		}
 	}

@@ -168,11 +168,16 @@ func TestReloadIsTriedAgain(t *testing.T) {
 		}
 		return errors.New("ended with exit code 1")
 	}
+	var log strings.Builder
+	u.log = slog.New(slog.NewTextHandler(&log, nil))
 	if err := u.live(); err != nil {
 		t.Fatal(err)
 	}
 	if len(u.renewed) != 1 || u.reloads != 5 {
 		t.Errorf("%d renewals, %d reloads", len(u.renewed), u.reloads)
+	}
+	if strings.Count(log.String(), "succeeded after a retry") != 1 {
+		t.Errorf("the log should report the recovery once:\n%s", &log)
 	}
 }
 
