@@ -230,7 +230,7 @@ func journalFlags() []cmdutil.Flag {
 		cmdutil.String("node", "read the journal of `NODE`").
 			DefaultText("the node that you connect to").Complete(cmdutil.NodeNames),
 		cmdutil.Bool("all-nodes", "read the journal of every node; exit with code 3 if one is missing"),
-		cmdutil.String("dir", "work offline, using the audit journal files in `DIR`"),
+		cmdutil.String("dir", "work offline, using the files of a node's audit journal in `DIR`, not the output of audit export"),
 	}
 }
 

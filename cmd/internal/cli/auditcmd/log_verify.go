@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -275,6 +276,7 @@ func (r *logResult) view() output.View {
 		}
 		v.AddField("complete until", until)
 	}
+	terminal := output.View{Rows: slices.Clone(v.Rows[details:])}
 	for _, e := range r.Events {
 		text := fmt.Sprintf("%s %s by %s", e.At, e.Kind, e.Actor)
 		if e.Version != 0 {
@@ -284,10 +286,14 @@ func (r *logResult) view() output.View {
 			text += ": " + string(e.Reason)
 		}
 		v.AddField("event", text)
+		if e.Serial != "" {
+			text += ", serial " + string(e.Serial)
+		}
+		terminal.AddField("event", text)
 	}
 	v.Summary = &output.Summary{Status: output.Done, Sentence: "The log's " + output.Count(int(r.Leaves), "event") + output.Plural(int(r.Leaves), " matches", " match") + " its root."}
 	v.Summary.AddField("Root", r.Root)
-	v.Summary.AddRows(output.View{Rows: v.Rows[details:]})
+	v.Summary.AddRows(terminal)
 	return v
 }
 
