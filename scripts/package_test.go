@@ -40,10 +40,10 @@ func TestVersionSorts(t *testing.T) {
 	}
 	setSourceVersion := func(version string) {
 		t.Helper()
-		if err := os.MkdirAll(filepath.Join(dir, "cmd", "chancery"), 0o700); err != nil {
+		if err := os.MkdirAll(filepath.Join(dir, "cmd", "internal", "buildversion"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(dir, "cmd", "chancery", "VERSION"), []byte(version+"\r\n"), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "cmd", "internal", "buildversion", "VERSION"), []byte(version+"\r\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -90,7 +90,7 @@ func TestVersionSorts(t *testing.T) {
 	commit()
 	git("tag", "v1.3.0")
 	mismatch := command(t, []string{"VERSION="}, "bash", filepath.Join(dir, "scripts", "package", "version"))
-	if mismatch.code != 1 || !strings.Contains(mismatch.stderr, "tagged v1.3.0, but cmd/chancery/VERSION contains 1.2.1") {
+	if mismatch.code != 1 || !strings.Contains(mismatch.stderr, "tagged v1.3.0, but cmd/internal/buildversion/VERSION contains 1.2.1") {
 		t.Errorf("a tag that differs from the source's version: exit %d, %q, %q", mismatch.code, mismatch.stdout, mismatch.stderr)
 	}
 	for i, v := range versions[1:] {

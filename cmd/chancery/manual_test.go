@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/cmd/internal/buildversion"
 )
 
 const (
@@ -109,7 +111,7 @@ func TestOnlyUpgradePageHasHistory(t *testing.T) {
 }
 
 func TestUpgradePageListsThisRelease(t *testing.T) {
-	source := strings.TrimSpace(versionFile)
+	source := buildversion.Source()
 	if !strings.Contains(readText(t, upgradePage), "\n| "+source+" |") {
 		t.Errorf("the upgrade page's table of releases has no row for %s", source)
 	}

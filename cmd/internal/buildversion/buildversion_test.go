@@ -1,11 +1,11 @@
-package main
+package buildversion
 
 import (
 	"runtime/debug"
 	"testing"
 )
 
-func TestBuildVersion(t *testing.T) {
+func TestChoose(t *testing.T) {
 	const pseudoVersion = "v0.0.0-20270105080416-862b30c7aaaa"
 	for _, test := range []struct {
 		name     string
@@ -24,7 +24,7 @@ func TestBuildVersion(t *testing.T) {
 		{name: "package of a commit", linked: "1.2.0+7.g4ffc078", want: "1.2.0+7.g4ffc078"},
 		{name: "package of the tag", linked: "1.2.0", want: "1.2.0", released: true},
 	} {
-		got, released := buildVersion("1.2.0\r\n", test.linked, test.module)
+		got, released := choose("1.2.0", test.linked, test.module)
 		if got != test.want || released != test.released {
 			t.Errorf("%s: version %q, released %t; want %q, %t", test.name, got, released, test.want, test.released)
 		}
