@@ -7,9 +7,10 @@ CREDENTIALS=/run/shared/credentials
 # Verifiers get this copy of the root once. Nothing replaces it.
 ROOT=/etc/ssl/example-root.pem
 ARTIFACT_KEYS=(release-{1..8})
-CONSUMERS=(edge bastion backend stale)
+# These consumers have test identities and context files, as the guide recommends. The fourth, stale,
+# has only a token file.
+CONSUMERS=(edge bastion backend)
 FILES=/var/lib/chancery-consumer
-PROBE_KEYS=$CREDENTIALS/probe-keys
 FAKETIME_FILE=/run/shared/faketime
 JOURNALS=/run/shared/journals
 
@@ -46,7 +47,7 @@ declare_keys() {
 		usage = ["ssh-login"]
 		default_validity = "366d"
 		max_validity = "366d"
-		names = [{ requester = "role:admin", logins = ["carol"] }]
+		names = [{ requester = "role:admin", logins = ["carol", "chancery-probe"] }]
 		[profiles.web]
 		names = [{ requester = "web", dns = ["app.example.com"] }]
 		[principals.web]
@@ -57,7 +58,7 @@ declare_keys() {
 # pin_keys saves the public keys that verifiers pin.
 pin_keys() {
 	local key
-	mkdir -p $CREDENTIALS/{good,revoked,exposed,unrecorded,pinned,probe-keys}
+	mkdir -p $CREDENTIALS/{good,revoked,exposed,unrecorded,pinned}
 	for key in "${ARTIFACT_KEYS[@]}"; do
 		chancery key export "$key" >"$CREDENTIALS/pinned/$key.pub"
 	done
@@ -65,22 +66,40 @@ pin_keys() {
 
 # register_consumers uses a lifetime that outlasts the jumps of the clock.
 register_consumers() {
-	local name key class
-	while read -r name key class; do
-		chancery consumer register "$name" --key "$key" --class "$class" --lifetime 366d --owner app@example.com --out "/run/shared/$name.enrolment"
-	done <<-END
-		edge tls required
-		bastion people required
-		backend sessions required
-		stale people advisory
-	END
+	local common=(--lifetime 366d --owner app@example.com)
+	enrol edge --key tls --clients-only "${common[@]}"
+	enrol bastion --key people "${common[@]}"
+	enrol backend --key sessions --probe-audience chancery-probe "${common[@]}"
+	enrol_stale --key people --class advisory "${common[@]}"
 }
 
+# renew_enrolments replaces the tokens, and sets the test identities again in case they have ended.
 renew_enrolments() {
-	local name
-	for name in "${CONSUMERS[@]}"; do
-		chancery consumer register "$name" --again --out "/run/shared/$name.enrolment"
-	done
+	enrol edge --again
+	enrol bastion --again
+	enrol backend --again --probe-audience chancery-probe
+	enrol_stale --again
+}
+
+# enrol NAME FLAG... registers a consumer with a test identity, and leaves its context file for
+# install_credentials. Only nginx's probe logs in with a certificate, and so needs a probe key.
+enrol() {
+	local probe_key=() digest
+	[[ $1 != edge ]] || probe_key=(--probe-key)
+	chancery consumer register "$@" --probe-as chancery-probe --out "$1.token"
+	chancery consumer enrol "$1" --enrolment "$1.token" "${probe_key[@]}" --context-out "/run/shared/consumer-$1.context" 2>&1 | tee enrol.log
+	rm "$1.token"
+	# sshd's probe gets no credential that it could use, so there is nothing to accept.
+	if [[ $1 != bastion ]]; then
+		digest=$(grep -Po -- '--accept-enrolment \K\w+' enrol.log)
+		chancery consumer register "$1" --replace --accept-enrolment "$digest"
+	fi
+}
+
+enrol_stale() {
+	chancery consumer register stale "$@" --out stale.token
+	chancery consumer enrol stale --enrolment stale.token --out /run/shared/consumer-stale.token
+	rm stale.token
 }
 
 # add_sso adds a provider whose ID tokens as_person signs.
@@ -136,7 +155,6 @@ bind_acme() { rm -f /run/shared/web.eab && chancery acme bind web --issuer tls -
 issue_on() {
 	local file=$CREDENTIALS/good/$2 node=(--addr "$1.example.com:7600")
 	chancery cert issue --issuer tls --profile device --dns "$2.example.com" --out "$file.pem" --key-out "$file.key" "${node[@]}"
-	cp "$file.key" $PROBE_KEYS
 	ssh-keygen -q -t ed25519 -N '' -f "$file.ssh"
 	chancery ssh sign people --public-key "$file.ssh.pub" --login carol "${node[@]}"
 }
@@ -251,13 +269,16 @@ journal_records() {
 install_verifiers() {
 	sudo install -m 0644 /run/shared/root.pem $ROOT
 	printf '%s\n' URL=http://pki.example.com:7601/crl/tls.pem ROOTS=$ROOT | sudo tee /etc/chancery/crl-web.env
+	install_credentials
 	install_ca_bundle
-	enrol_consumers
-	start_consumer edge "--key tls --format crl --roots $ROOT --out crls.pem --probe https://127.0.0.1/ --probe-keys $PROBE_KEYS" \
+	printf '%s\n' "CHANCERY_ADDRS=$N1,$N2,$N3" CHANCERY_PUBLIC=n1.example.com:7601,n2.example.com:7601,n3.example.com:7601 |
+		sudo tee /etc/chancery/consumer-stale.env
+	sudo useradd --system --shell /usr/sbin/nologin --password '*' chancery-probe
+	start_consumer edge "--format crl --roots $ROOT --out crls.pem --probe https://127.0.0.1/" \
 		'systemctl try-reload-or-restart nginx.service'
-	start_consumer bastion '--key people --format ssh --out people.pub --revoked-out people.krl --probe ssh://127.0.0.1'
-	start_consumer backend '--key sessions --out jwks.json --probe http://127.0.0.1:9001/' 'systemctl try-restart backend.service'
-	start_consumer stale '--key people --format ssh --out people.pub --probe ssh://127.0.0.1:2222'
+	start_consumer bastion '--format ssh --out people.pub --revoked-out people.krl --probe ssh://127.0.0.1'
+	start_consumer backend '--out jwks.json --probe http://127.0.0.1:9001/probe' 'systemctl try-restart backend.service'
+	start_consumer stale '--format ssh --out people.pub --probe ssh://127.0.0.1:2222'
 	eventually ls $FILES/{edge/crls.pem,bastion/people.{pub,krl},backend/jwks.json}
 
 	register_acme
@@ -299,24 +320,24 @@ add_service() { printf '[Service]\nExecStart=%s\n[Unit]\nStartLimitIntervalSec=0
 
 # start_consumer NAME OPTIONS [RELOAD]
 start_consumer() {
-	sudo tee "/etc/chancery/consumer-$1.env" <<-END
-		CHANCERY_ADDRS=$N1,$N2,$N3
-		CHANCERY_PUBLIC=n1.example.com:7601,n2.example.com:7601,n3.example.com:7601
-		OPTIONS=$2
-		RELOAD=${3:-}
-	END
+	printf '%s\n' "OPTIONS=$2" "RELOAD=${3:-}" | sudo tee -a "/etc/chancery/consumer-$1.env"
 	sudo systemctl enable --now "chancery-consumer@$1.service"
 }
 
-install_ca_bundle() { scp admin.example.com:prod/ca.pem . && sudo install -m 0644 ca.pem /etc/chancery; }
-
-enrol_consumers() {
+# install_ca_bundle edits the context files as disaster-recovery.md#who-needs-a-new-ca-bundle does.
+install_ca_bundle() {
 	local name
+	scp admin.example.com:prod/ca.pem .
+	sudo install -m 0644 ca.pem /etc/chancery
 	for name in "${CONSUMERS[@]}"; do
-		chancery consumer enrol "$name" --enrolment "/run/shared/$name.enrolment" --out "$name.token" --addr "$N1" --ca ca.pem
-		sudo install -m 0600 "$name.token" "/etc/chancery/consumer-$name.token"
-		rm "$name.token" "/run/shared/$name.enrolment"
+		sudo sed -i -e '/^-----BEGIN/,/^-----END/d' -e '/^addrs:/r ca.pem' "/etc/chancery/consumer-$name.context"
 	done
+}
+
+# install_credentials installs the files of the last enrollments. It restarts no agent.
+install_credentials() {
+	sudo install -m 0600 /run/shared/consumer-* /etc/chancery
+	rm /run/shared/consumer-*
 }
 
 # restart_consumers gives the agents time to fetch from whichever nodes are running.
@@ -332,8 +353,10 @@ keys = jwt.PyJWKClient(sys.argv[1], cache_keys=True)
 class API(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         token = self.headers.get("Authorization", "").removeprefix("Bearer ")
+        audience = "chancery-probe" if self.path == "/probe" else None
         try:
-            status, body = 200, jwt.decode(token, keys.get_signing_key_from_jwt(token).key, ["ES384"])["sub"]
+            key = keys.get_signing_key_from_jwt(token).key
+            status, body = 200, jwt.decode(token, key, ["ES384"], audience=audience)["sub"]
         except jwt.PyJWTError as e:
             status, body = 401, type(e).__name__
         self.send_response(status)
@@ -418,8 +441,15 @@ states() {
 		jq -r --arg name "$1" '[.items[].verifiers[] | select(.consumer == $name).state] | unique | join(" ")' report.json
 }
 
-# reported PATTERN CONSUMER ARG... waits until those states match.
-reported() { eventually has_states "$@" || { echo "want $*"; cat report.json; return 1; }; }
+# reported PATTERN CONSUMER ARG... waits until those states match. That can take longer than eventually
+# allows: a CA starts at most one test a minute, and a test can wait another minute for the probe.
+reported() {
+	local deadline=$((SECONDS + 180))
+	until has_states "$@"; do
+		((SECONDS < deadline)) || { echo "want $*"; cat report.json; return 1; }
+		sleep 1
+	done
+}
 has_states() { [[ $(states "${@:2}") =~ ^($1)$ ]]; }
 
 # check_reports waits until the report claims that the maintained verifiers reject everything that is
