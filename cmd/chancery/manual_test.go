@@ -20,7 +20,7 @@ const (
 	upgradePage = "../../docs/operations/upgrading.md"
 )
 
-func readText(t *testing.T, path string) string {
+func readPage(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -71,7 +71,7 @@ func TestMentionedPagesExist(t *testing.T) {
 }
 
 func TestIndexListsEveryPage(t *testing.T) {
-	index := readText(t, manualIndex)
+	index := readPage(t, manualIndex)
 	for _, path := range manualPages(t) {
 		page, inDocs := strings.CutPrefix(path, "../../docs/")
 		if inDocs && path != manualIndex && !strings.Contains(index, "]("+page+"): ") {
@@ -86,7 +86,7 @@ func TestGuidesEndWithLimits(t *testing.T) {
 		t.Fatalf("no guides: %v", err)
 	}
 	for _, path := range guides {
-		sections := strings.Split(readText(t, path), "\n## ")
+		sections := strings.Split(readPage(t, path), "\n## ")
 		if title, _, _ := strings.Cut(sections[len(sections)-1], "\n"); title != "Limits" {
 			t.Errorf("%s ends with the section %q, not with its limits", path, title)
 		}
@@ -96,7 +96,7 @@ func TestGuidesEndWithLimits(t *testing.T) {
 // TestOnlyUpgradePageHasHistory looks for the commits and the state formats of releases on other pages.
 func TestOnlyUpgradePageHasHistory(t *testing.T) {
 	var commits []string
-	for _, row := range regexp.MustCompile(`(?m)^\| [0-9.]+ \| ([0-9a-f]+) \|`).FindAllStringSubmatch(readText(t, upgradePage), -1) {
+	for _, row := range regexp.MustCompile(`(?m)^\| [0-9.]+ \| ([0-9a-f]+) \|`).FindAllStringSubmatch(readPage(t, upgradePage), -1) {
 		commits = append(commits, row[1])
 	}
 	if len(commits) < 6 {
@@ -104,7 +104,7 @@ func TestOnlyUpgradePageHasHistory(t *testing.T) {
 	}
 	history := regexp.MustCompile(`\bformats?\s+[3-9]\b|` + strings.Join(commits, "|"))
 	for _, path := range manualPages(t) {
-		if found := history.FindString(readText(t, path)); found != "" && path != upgradePage {
+		if found := history.FindString(readPage(t, path)); found != "" && path != upgradePage {
 			t.Errorf("%s mentions %q: only the upgrade page describes earlier releases", path, found)
 		}
 	}
@@ -112,7 +112,7 @@ func TestOnlyUpgradePageHasHistory(t *testing.T) {
 
 func TestUpgradePageListsThisRelease(t *testing.T) {
 	source := buildversion.Source()
-	if !strings.Contains(readText(t, upgradePage), "\n| "+source+" |") {
+	if !strings.Contains(readPage(t, upgradePage), "\n| "+source+" |") {
 		t.Errorf("the upgrade page's table of releases has no row for %s", source)
 	}
 }

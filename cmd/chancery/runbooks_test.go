@@ -101,15 +101,6 @@ func readSections(t *testing.T, dir string) map[string]runbook {
 	return runbooks
 }
 
-func readPage(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
 // scenarioStep is a command of a scenario.
 type scenarioStep struct {
 	step
