@@ -34,6 +34,11 @@ func TestDemote(t *testing.T) {
 	liveStories(t, "testdata/demote")
 }
 
+// TestDevStart has its own cluster, because it restarts the only node.
+func TestDevStart(t *testing.T) {
+	liveStories(t, "testdata/devstart", "--nodes", "1")
+}
+
 // liveStories runs the stories of a folder against a cluster that they share.
 func liveStories(t *testing.T, dir string, flags ...string) {
 	t.Helper()

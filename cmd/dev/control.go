@@ -20,7 +20,10 @@ import (
 // The control socket accepts one line, "stop", "kill N" or "start N", and answers with one
 // line, "ok" or the error.
 
-const controlTimeout = 30 * time.Second
+const (
+	controlTimeout = 30 * time.Second
+	replyTimeout   = setupTimeout + controlTimeout // the reply to "start" waits for the node
+)
 
 // serveControl serves the socket until the listener closes.
 func (c *Cluster) serveControl(l net.Listener) {
@@ -35,7 +38,7 @@ func (c *Cluster) serveControl(l net.Listener) {
 
 func (c *Cluster) answer(conn net.Conn) {
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(controlTimeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(replyTimeout)); err != nil {
 		return
 	}
 	line, err := bufio.NewReader(conn).ReadString('\n')
@@ -62,7 +65,7 @@ func (c *Cluster) control(words []string) error {
 		if words[0] == "kill" {
 			return p.signal(syscall.SIGKILL)
 		}
-		return p.start()
+		return p.restart()
 	}
 	return fmt.Errorf("unknown word: stop, kill N or start N")
 }
@@ -76,14 +79,14 @@ func (c *Cluster) process(word string) (*process, error) {
 }
 
 // Control sends a command to the cluster that runs in dir. After "stop" it returns when all
-// nodes have ended.
+// nodes have ended, and after "start" when the node accepts connections.
 func Control(dir string, words ...string) error {
 	conn, err := disk.DialSocket(context.Background(), filepath.Join(dir, "control.sock"))
 	if err != nil {
 		return fmt.Errorf("no cluster runs in %s: %w", dir, err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(controlTimeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(replyTimeout)); err != nil {
 		return err
 	}
 	if _, err := fmt.Fprintln(conn, strings.Join(words, " ")); err != nil {

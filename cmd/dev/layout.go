@@ -59,6 +59,7 @@ func (o *Options) check() error {
 func nodeName(i int) string                 { return "n" + strconv.Itoa(i) }
 func (o *Options) node(i int) string        { return filepath.Join(o.Dir, nodeName(i)) }
 func (o *Options) config(i int) string      { return filepath.Join(o.node(i), "chancery.toml") }
+func (o *Options) log(i int) string         { return filepath.Join(o.node(i), "log") }
 func (o *Options) admin() string            { return filepath.Join(o.Dir, "admin") }
 func (o *Options) ca() string               { return filepath.Join(o.Dir, "ca.pem") }
 func (o *Options) env() string              { return filepath.Join(o.Dir, "env") }

@@ -32,7 +32,7 @@ func (p *process) start() error {
 		return fmt.Errorf("%s is running", nodeName(p.number))
 	}
 	dir := p.options.node(p.number)
-	log, err := os.OpenFile(filepath.Join(dir, "log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(p.options.log(p.number), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("start %s: %w", nodeName(p.number), err)
 	}

@@ -57,14 +57,13 @@ install() {
 systemctl() {
 	case $* in
 	'stop chancery') kill "$(<"$DEV/$HOST/pid")" && eventually exited ;;
-	'start chancery' | 'enable --now chancery') chancery dev start "$HOST" --dir "$DEV" && eventually probe livez ;;
+	'start chancery' | 'enable --now chancery') chancery dev start "$HOST" --dir "$DEV" ;;
 	'restart chancery') systemctl stop chancery && systemctl start chancery ;;
 	*) return 1 ;;
 	esac
 }
 
 exited() { ! kill -0 "$(<"$DEV/$HOST/pid")" 2>/dev/null; }
-probe() { curl -fs -o /dev/null "$(cut -d, -f"${HOST#n}" <<<"$CHANCERY_PUBLIC")/$1"; }
 
 # scp copies between the hosts' directories.
 scp() {

@@ -98,7 +98,7 @@ func newCmdDevStart() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "start",
 		Args:     "N",
-		Summary:  "restart a killed node",
+		Summary:  "restart a killed node, and wait until it accepts connections",
 		Examples: []string{"chancery dev start 1"},
 		Flags: []cmdutil.Flag{
 			devDirFlag(),
