@@ -149,6 +149,33 @@ func TestMerge(t *testing.T) {
 	}
 }
 
+// A healthy server can respond just before it gets a new CRL. One that stays behind is reported.
+func TestMergeWarnsOnlyAboutServerThatStaysBehind(t *testing.T) {
+	root := newCA(t, "root", nil)
+	older, newer := root.crl(1), root.crl(2)
+	responses := []*Response{{Source: "n1", CRLs: [][]byte{older}}, {Source: "n2", CRLs: [][]byte{newer}}}
+	for _, tc := range []struct {
+		name      string
+		installed [][]byte
+		warning   string
+	}{
+		{name: "first run"},
+		{name: "new CRL", installed: [][]byte{older}},
+		{name: "next run", installed: [][]byte{newer}, warning: "n1: ignored CRL 1 of CN=root, because CRL 2 is newer"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			result, err := Merge(tc.installed, responses, []*x509.Certificate{root.cert}, start)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(result.CRLs) != 1 || !bytes.Equal(result.CRLs[0].Raw, newer) {
+				t.Errorf("got %d CRLs, want only the newer one", len(result.CRLs))
+			}
+			checkText(t, "warnings", strings.Join(result.Warnings, "\n"), tc.warning)
+		})
+	}
+}
+
 func checkText(t *testing.T, what, got, want string) {
 	t.Helper()
 	if !strings.Contains(got, want) || want == "" && got != "" {

@@ -223,6 +223,7 @@ func allowsCA(chain []*x509.Certificate) bool {
 // claim marks the full CRLs that ca signed, and returns the newest usable one, or nil.
 func (m *merger) claim(ca *x509.Certificate) (newest *list) {
 	var signed []*list
+	var installedNumber *big.Int
 	for _, l := range m.lists {
 		if !l.isSignedBy(ca) {
 			continue
@@ -233,12 +234,17 @@ func (m *merger) claim(ca *x509.Certificate) (newest *list) {
 			continue
 		}
 		signed = append(signed, l)
+		if l.installed && (installedNumber == nil || l.Number.Cmp(installedNumber) > 0) {
+			installedNumber = l.Number
+		}
 		if newest == nil || cmp.Or(l.Number.Cmp(newest.Number), l.ThisUpdate.Compare(newest.ThisUpdate)) > 0 {
 			newest = l
 		}
 	}
+	// Nodes get a new CRL at slightly different times, so responses can differ in a healthy cluster.
+	// A server is outdated only if it lacks a CRL that an earlier run installed.
 	for _, l := range signed {
-		if l.source != "" && l.Number.Cmp(newest.Number) < 0 {
+		if l.source != "" && installedNumber != nil && l.Number.Cmp(installedNumber) < 0 {
 			m.warnf("%s: ignored CRL %d of %s, because CRL %d is newer", l.source, l.Number, l.Issuer, newest.Number)
 		}
 	}
