@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -40,9 +41,17 @@ func newCmdTokenList() *cmdutil.Command {
 			cmdutil.CursorFlag(),
 		},
 		Run: cmdutil.ListAction((*client.Client).Tokens, output.View{Header: []string{"ID", "PRINCIPAL", "LABEL", "EXPIRES", "STATE", "CREATED", "BY"}}, func(t wire.Token) []string {
-			return []string{t.ID, t.Principal, t.Label, output.Time(t.ExpiresAt), revokedText(t.RevokedAt), output.Time(t.Created.At), t.Created.By}
+			return []string{t.ID, t.Principal, t.Label, output.Time(t.ExpiresAt), tokenState(t, time.Now()), output.Time(t.Created.At), t.Created.By}
 		}),
 	}
+}
+
+// tokenState returns the STATE column of token list.
+func tokenState(t wire.Token, now time.Time) string {
+	if t.RevokedAt.IsZero() && !t.ExpiresAt.IsZero() && !now.Before(t.ExpiresAt.Time()) {
+		return "expired"
+	}
+	return revokedText(t.RevokedAt)
 }
 
 func newCmdTokenRevoke() *cmdutil.Command {

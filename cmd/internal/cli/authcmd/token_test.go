@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -31,6 +32,22 @@ func TestTokenArgumentsAreNeitherSentNorPrinted(t *testing.T) {
 		}, strings.Replace(line, "TOKEN", "chy_"+id+"_"+secret, 1))
 		if all := sent + got.Stdout + got.Stderr; strings.Contains(all, "S3cr3t") || !strings.Contains(all, want) {
 			t.Errorf("%s: sent %q, printed %+v; want %q and no secret", line, sent, got, want)
+		}
+	}
+}
+
+func TestTokenListShowsExpiredTokens(t *testing.T) {
+	past, future := wire.AsTime(time.Now().AddDate(-1, 0, 0)), wire.AsTime(time.Now().AddDate(1, 0, 0))
+	for want, token := range map[string]wire.Token{
+		" live ":    {ExpiresAt: future},
+		" expired ": {ExpiresAt: past},
+		" revoked ": {ExpiresAt: past, RevokedAt: past},
+	} {
+		got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) {
+			clitest.Respond(w, wire.List[wire.Token]{Items: []wire.Token{token}})
+		}, "token list")
+		if !strings.Contains(got.Stdout, want) {
+			t.Errorf("token list printed %+v for %+v, want the state %q", got, token, want)
 		}
 	}
 }
