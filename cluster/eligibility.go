@@ -193,6 +193,9 @@ func (n *Node) checkEligible(server raft.ServerID) error {
 
 // isStalled reports whether this voter has no eligible leader, and reaches too few eligible voters to
 // elect one. witnesses are the eligible nodes that responded.
+//
+// A witness counts only if it considers itself eligible. One that was demoted while this node was away
+// does not campaign, and denies this node its vote because it has the longer log.
 func (n *Node) isStalled(known roster, witnesses []testimony) bool {
 	if !n.hasVote() || known.eligible(n.Leadership().Leader) {
 		return false
@@ -202,7 +205,7 @@ func (n *Node) isStalled(known roster, witnesses []testimony) bool {
 		available++
 	}
 	for _, t := range witnesses {
-		if t.votes && slices.Contains(voters, t.witness) {
+		if t.votes && t.members.eligible(t.witness) && slices.Contains(voters, t.witness) {
 			available++
 		}
 	}

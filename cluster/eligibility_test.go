@@ -332,6 +332,37 @@ func TestQuarantinedVoterSuppliesItsLog(t *testing.T) {
 	})
 }
 
+// The demoted node has the longer log, so it denies the lagging voters its vote, but it no longer
+// campaigns. They must not wait for it, although it responds and their own logs say that it votes.
+func TestQuarantinedVoterSuppliesItsLogAfterMissedDemotion(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 5)
+		lost := l.leader()
+		others := l.others(lost)
+		suspect, demoted, behind := others[0], others[1], others[2:]
+		l.setStatus(suspect, lifecycle.Quarantined, l.all()...)
+		for _, m := range behind {
+			m.stop()
+		}
+		if err := lost.node.Load().DemoteVoter(t.Context(), string(demoted.node.Load().serverID)); err == nil {
+			t.Fatal("two of the four remaining voters committed the demotion")
+		}
+		if demoted.node.Load().hasVote() {
+			t.Fatal("the demotion has not reached the demoted node")
+		}
+		lost.crash()
+		for _, m := range behind {
+			m.start()
+		}
+
+		l.leaderOf(behind...)
+		for _, m := range behind {
+			l.awaitFresh(m)
+			wantRejected(t, suspect, m)
+		}
+	})
+}
+
 // A quarantined voter must gain nothing from disrupting elections while the other voters are up.
 func TestQuarantinedVoterIsRejectedWhileOthersRespond(t *testing.T) {
 	simulate(t, func(t *testing.T) {

@@ -252,7 +252,7 @@ func (c caller) ReadIndex(ctx context.Context, id lifecycle.NodeID, req ReadInde
 }
 
 func (c caller) Members(ctx context.Context, id lifecycle.NodeID) (members map[lifecycle.NodeID]Seed, err error) {
-	err = c.call(ctx, id, func(n *Node) error { members = n.Members(); return nil })
+	err = c.call(ctx, id, func(n *Node) error { members = n.HandleMembers(); return nil })
 	return members, err
 }
 

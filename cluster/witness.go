@@ -22,6 +22,10 @@ func (n *Node) HandleMembers() map[lifecycle.NodeID]Seed {
 			out[id] = Seed{Incarnation: s.Incarnation, Address: s.Address}
 		}
 	}
+	// A demotion reaches Raft's configuration before the node table, and ends this node's campaigns.
+	if n.raftStarted.Load() && !n.hasVote() {
+		delete(out, n.ID)
+	}
 	return out
 }
 
