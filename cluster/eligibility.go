@@ -193,9 +193,6 @@ func (n *Node) checkEligible(server raft.ServerID) error {
 
 // isStalled reports whether this voter has no eligible leader, and reaches too few eligible voters to
 // elect one. witnesses are the eligible nodes that responded.
-//
-// A witness counts only if it considers itself eligible. One that was demoted while this node was away
-// does not campaign, and denies this node its vote because it has the longer log.
 func (n *Node) isStalled(known roster, witnesses []testimony) bool {
 	if !n.hasVote() || known.eligible(n.Leadership().Leader) {
 		return false
@@ -205,11 +202,21 @@ func (n *Node) isStalled(known roster, witnesses []testimony) bool {
 		available++
 	}
 	for _, t := range witnesses {
-		if t.votes && t.members.eligible(t.witness) && slices.Contains(voters, t.witness) {
+		if t.votes && slices.Contains(voters, t.witness) && !n.missedLossOfEligibility(known, t) {
 			available++
 		}
 	}
 	return 2*available <= len(voters)
+}
+
+// missedLossOfEligibility reports whether a witness was demoted or quarantined after the last change
+// in known. A demoted witness does not campaign, and denies this node its vote because it has the longer log.
+//
+// A witness also omits itself from its list if it has missed its own promotion or release. It would
+// then vote for this node, so the omission counts only if it has applied the row that makes it a voter.
+func (n *Node) missedLossOfEligibility(known roster, t testimony) bool {
+	row := n.View().Node(t.witness)
+	return row != nil && row.Voter && t.applied >= known.index() && !t.members.eligible(t.witness)
 }
 
 // needsLogOf reports whether server is another voter, and this node has been stalled for so long that it

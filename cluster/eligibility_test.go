@@ -379,3 +379,61 @@ func TestQuarantinedVoterIsRejectedWhileOthersRespond(t *testing.T) {
 		}
 	})
 }
+
+// A voter that has missed its release does not list itself as eligible, but it votes for the others.
+func TestQuarantinedVoterIsRejectedWhileReleasedVoterResponds(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 5)
+		first := l.leader()
+		others := l.others(first)
+		suspect, released, second, down := others[0], others[1], others[2], others[3]
+		l.setStatus(released, lifecycle.Quarantined, l.all()...)
+		released.stop()
+		l.setStatus(released, lifecycle.Member, l.others(released)...)
+		l.setStatus(suspect, lifecycle.Quarantined, l.others(released)...)
+		down.stop()
+		l.network.cut(raftPath, first, second, suspect, released)
+		l.network.cut(raftPath, second, first, suspect, released)
+		released.start()
+		for range 3 * stallTimeouts {
+			time.Sleep(l.timeout)
+			for _, m := range []*member{first, second} {
+				if stalled := m.node.Load().eligibility.stalledFor(m.node.Load().Elapsed()); stalled > stallTimeouts*l.timeout/2 {
+					t.Fatalf("%s has been stalled for %s, although three of five voters respond", m.name, stalled)
+				}
+			}
+		}
+		wantRejected(t, suspect, first)
+		wantRejected(t, suspect, second)
+	})
+}
+
+// The lagging voters count three of five, but the third has the longer log, and counts two of four.
+func TestAcceptLeaderWhenVotersCountDifferently(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 5)
+		lost := l.leader()
+		others := l.others(lost)
+		suspect, current, demoted, behind := others[0], others[1], others[2], others[3]
+		l.setStatus(suspect, lifecycle.Quarantined, l.all()...)
+		server := demoted.node.Load().serverID
+		demoted.stop()
+		behind.stop()
+		if err := lost.node.Load().DemoteVoter(t.Context(), string(server)); err != nil {
+			t.Fatal(err)
+		}
+		current.stop()
+		if _, err := lost.propose(t.Context(), l.joinToken()); err == nil { // it reaches only the suspect
+			t.Fatal("two of four voters committed a write")
+		}
+		lost.crash()
+		behind.acceptLeader = suspect.id
+		for _, m := range []*member{current, demoted, behind} {
+			m.start()
+		}
+
+		l.leaderOf(current, behind)
+		l.awaitFresh(behind)
+		wantRejected(t, suspect, behind)
+	})
+}
