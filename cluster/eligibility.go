@@ -202,21 +202,23 @@ func (n *Node) isStalled(known roster, witnesses []testimony) bool {
 		available++
 	}
 	for _, t := range witnesses {
-		if t.votes && slices.Contains(voters, t.witness) && !n.missedLossOfEligibility(known, t) {
+		if t.votes && slices.Contains(voters, t.witness) && !n.neitherVotesNorLeads(known, t) {
 			available++
 		}
 	}
 	return 2*available <= len(voters)
 }
 
-// missedLossOfEligibility reports whether a witness was demoted or quarantined after the last change
-// in known. A demoted witness does not campaign, and denies this node its vote because it has the longer log.
+// neitherVotesNorLeads reports whether a witness denies this node its vote, and cannot lead in its
+// place. That happens if it was demoted while this node was away: it has the longer log, but does
+// not campaign.
 //
-// A witness also omits itself from its list if it has missed its own promotion or release. It would
-// then vote for this node, so the omission counts only if it has applied the row that makes it a voter.
-func (n *Node) missedLossOfEligibility(known roster, t testimony) bool {
+// A witness also omits itself from its list if it has missed its own promotion or release. So the
+// omission counts only if the node table lists it as a voter, and it has applied every change in known.
+func (n *Node) neitherVotesNorLeads(known roster, t testimony) bool {
 	row := n.View().Node(t.witness)
-	return row != nil && row.Voter && t.applied >= known.index() && !t.members.eligible(t.witness)
+	cannotLead := row != nil && row.Voter && t.applied >= known.index() && !t.members.eligible(t.witness)
+	return cannotLead && n.transport.deniedPreVote(t.witness)
 }
 
 // needsLogOf reports whether server is another voter, and this node has been stalled for so long that it

@@ -395,17 +395,65 @@ func TestQuarantinedVoterIsRejectedWhileReleasedVoterResponds(t *testing.T) {
 		l.network.cut(raftPath, first, second, suspect, released)
 		l.network.cut(raftPath, second, first, suspect, released)
 		released.start()
-		for range 3 * stallTimeouts {
-			time.Sleep(l.timeout)
-			for _, m := range []*member{first, second} {
-				if stalled := m.node.Load().eligibility.stalledFor(m.node.Load().Elapsed()); stalled > stallTimeouts*l.timeout/2 {
-					t.Fatalf("%s has been stalled for %s, although three of five voters respond", m.name, stalled)
-				}
-			}
-		}
+		wantNotStalled(t, l, first, second)
 		wantRejected(t, suspect, first)
 		wantRejected(t, suspect, second)
 	})
+}
+
+// A demotion that was never committed keeps a node from campaigning, but not from voting.
+func TestQuarantinedVoterIsRejectedDespiteUncommittedDemotion(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 5)
+		lost := l.leader()
+		others := l.others(lost)
+		suspect, demoted, first, second := others[0], others[1], others[2], others[3]
+		l.setStatus(suspect, lifecycle.Quarantined, l.all()...)
+		for range 2 { // the demoted node must store a commit index that includes the quarantine
+			token, _ := l.write()
+			l.awaitRow(token, l.all()...)
+			time.Sleep(5 * l.timeout)
+		}
+		remaining := []*member{suspect, first, second}
+		for _, m := range remaining {
+			m.stop()
+		}
+		if err := lost.node.Load().DemoteVoter(t.Context(), string(demoted.node.Load().serverID)); err == nil {
+			t.Fatal("one of the four remaining voters committed the demotion")
+		}
+		if demoted.node.Load().hasVote() {
+			t.Fatal("the demotion has not reached the demoted node")
+		}
+		lost.crash()
+		demoted.stop()
+		for _, m := range remaining {
+			m.start()
+		}
+		l.writeAmong(first, second)
+
+		first.stop()
+		second.stop()
+		l.network.cut(raftPath, first, second, suspect, demoted)
+		l.network.cut(raftPath, second, first, suspect, demoted)
+		for _, m := range []*member{demoted, first, second} {
+			m.start()
+		}
+		wantNotStalled(t, l, first, second)
+	})
+}
+
+// wantNotStalled requires that the members never come close to accepting a quarantined leader.
+func wantNotStalled(t *testing.T, l *lab, members ...*member) {
+	t.Helper()
+	for range 3 * stallTimeouts {
+		time.Sleep(l.timeout)
+		for _, m := range members {
+			n := m.node.Load()
+			if stalled := n.eligibility.stalledFor(n.Elapsed()); stalled > stallTimeouts*l.timeout/2 {
+				t.Fatalf("%s has been stalled for %s, although a majority responds", m.name, stalled)
+			}
+		}
+	}
 }
 
 // The lagging voters count three of five, but the third has the longer log, and counts two of four.

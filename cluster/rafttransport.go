@@ -93,8 +93,9 @@ type Transport struct {
 	mu        sync.Mutex // protects the fields below
 	closed    bool
 	inbound   map[raft.ServerID]*inbound
-	naming    map[net.Conn]struct{}  // connections whose sender is not known yet
-	pipelines map[*pipeline]struct{} // to followers
+	naming    map[net.Conn]struct{}     // connections whose sender is not known yet
+	pipelines map[*pipeline]struct{}    // to followers
+	denied    map[lifecycle.NodeID]bool // see deniedPreVote
 }
 
 var (
@@ -117,6 +118,7 @@ func StartTransport(config TransportConfig) *Transport {
 		inbound:   map[raft.ServerID]*inbound{},
 		naming:    map[net.Conn]struct{}{},
 		pipelines: map[*pipeline]struct{}{},
+		denied:    map[lifecycle.NodeID]bool{},
 	}
 	t.NetworkTransport = t.network(&outbound{queueListener: newQueueListener(config.Address), transport: t})
 	t.work.Go(t.accept)
@@ -145,12 +147,30 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 	return t.NetworkTransport.RequestVote(id, target, args, resp)
 }
 
-// RequestPreVote is like RequestVote.
+// RequestPreVote is like RequestVote. It also records the response for deniedPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if !t.votes() {
 		return errNoVote
 	}
-	return t.NetworkTransport.RequestPreVote(id, target, args, resp)
+	err := t.NetworkTransport.RequestPreVote(id, target, args, resp)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.denied[nodeOf(id)] = err == nil && !resp.Granted
+	return err
+}
+
+// deniedPreVote reports whether a node responded to the last request for its pre-vote, and denied it.
+func (t *Transport) deniedPreVote(id lifecycle.NodeID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.denied[id]
+}
+
+// forgetPreVotes discards the responses of an election that is over.
+func (t *Transport) forgetPreVotes() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	clear(t.denied)
 }
 
 // SetHeartbeatHandler does nothing, because heartbeats go through Consumer like every RPC.

@@ -332,6 +332,7 @@ func (n *Node) renew(ctx context.Context) error {
 	n.endProbation()
 	n.peers.dropSeeds() // a state this new contains all members and their incarnations
 	n.eligibility.reset()
+	n.transport.forgetPreVotes()
 	return nil
 }
 
