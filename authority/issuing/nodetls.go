@@ -62,6 +62,24 @@ func needsNodeTLS(v *state.View, node lifecycle.NodeID, ca *lifecycle.CACert, no
 	return err == nil && !issuedUnder(der, ca.DER) // the CA has a new name
 }
 
+// firstNodeTLSWait is how long after joining a node waits for its certificate for the setting tls_names.
+// That usually takes a second or two. The limit keeps a CA that fails to issue from blocking the
+// replacement of nodes; status reports it as node_tls_missing.
+const firstNodeTLSWait = 20 * lifecycle.Second
+
+// AwaitsFirstNodeTLS reports whether a node has just joined, and is about to get its certificate for the
+// setting tls_names. Until then, clients that trust only the root cannot connect to it.
+func AwaitsFirstNodeTLS(v *state.View, n *lifecycle.Node, now lifecycle.Instant) bool {
+	if !n.Trusted() || now > n.Joined.At.Add(firstNodeTLSWait) {
+		return false
+	}
+	if signingParent(v, lifecycle.KeyID(v.Cluster().Settings.TLSIssuer), n.ID, now) == nil {
+		return false
+	}
+	cert, err := v.NodeTLSCertificate(n.ID, now)
+	return err != nil || cert == nil
+}
+
 // issueNodeTLS certifies a node's identity key. Nothing else in the certificate comes from the node.
 func (s *Service) issueNodeTLS(ctx context.Context, v *state.View, n *lifecycle.Node, parent *lifecycle.CACert) error {
 	key, err := x509.ParsePKIXPublicKey(n.IdentityKey)

@@ -159,6 +159,36 @@ func TestNodeTLSStopsBelowRevokedCA(t *testing.T) {
 	}
 }
 
+func TestNewNodeAwaitsItsTLSCertificate(t *testing.T) {
+	c, mid := newRevocableCluster(t)
+	c.createIssuer("low", "mid", lifecycle.Shared, 0)
+	awaits := func(n *lifecycle.Node, sinceJoin lifecycle.Milliseconds) bool {
+		return issuing.AwaitsFirstNodeTLS(c.View(), n, n.Joined.At.Add(sinceJoin))
+	}
+	if awaits(c.View().Node(c.live().id), 0) {
+		t.Error("a node waits without tls_issuer")
+	}
+	c.setTLSIssuer("low")
+	tasks := issuing.NodeTLSTasks(c.View(), c.live().id, c.Now())
+	certified, waiting := tasks[0].Node, tasks[1].Node
+	if err := c.live().issuing.Do(t.Context(), c.View(), tasks[0]); err != nil {
+		t.Fatal(err)
+	}
+	if awaits(certified, lifecycle.Second) {
+		t.Error("a node waits although it has its certificate")
+	}
+	if !awaits(waiting, lifecycle.Second) {
+		t.Error("a new node does not wait for its certificate")
+	}
+	if awaits(waiting, lifecycle.Minute) {
+		t.Error("a node still waits a minute after joining")
+	}
+	c.log.Must(t, c.rootCRL(1, mid, lifecycle.CACompromise))
+	if awaits(waiting, lifecycle.Second) {
+		t.Error("a node waits for a CA that cannot issue")
+	}
+}
+
 func TestOwnCertificatesUseTheValidChain(t *testing.T) {
 	c := newCluster(t)
 	c.createIssuer("root", "", lifecycle.Shared, 3)

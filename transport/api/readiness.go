@@ -96,6 +96,9 @@ func (c *call) nodeReadiness(n *lifecycle.Node, inheritable []*lifecycle.Instanc
 	if c.awaitsVote(n) {
 		pending = append(pending, "promotion to voter")
 	}
+	if issuing.AwaitsFirstNodeTLS(c.snap.View, n, c.now()) {
+		pending = append(pending, "its certificate for tls_names")
+	}
 	if n.Signs() {
 		if toAdopt := c.countAwaited(inheritable); toAdopt > 0 {
 			what := fmt.Sprintf("adoption of %d key pairs", toAdopt)

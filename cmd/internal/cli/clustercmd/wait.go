@@ -17,6 +17,9 @@ func newCmdNodeWait() *cmdutil.Command {
 			key store and received the leader's permission to sign. For a drained or quarantined
 			node, the command skips the key store and signing checks.
 
+			With the setting tls_issuer, a node that joined in the last 20 seconds must also have
+			its certificate from that CA.
+
 			The command connects to the node's own API address. If the node is not ready within
 			--timeout, the exit code is 3. If the node was removed or has lost all its key pairs,
 			the exit code is 1.
