@@ -114,7 +114,8 @@ func (b *browser) checkCertificatePages() {
 	if got := b.run(`return String([...document.querySelectorAll('.cal b')].reduce((sum, e) => sum + Number(e.textContent), 0))`); got != "7" {
 		b.t.Errorf("the days of the calendar add up to %s, want 7", got)
 	}
-	b.run(`const e = document.querySelector('main select'); e.value = 'mesh-ca'; e.dispatchEvent(new Event('input', { bubbles: true })); return ''`)
+	// The choice must survive a refresh, which resets a field that does not have the focus.
+	b.run(`const e = document.querySelector('main select'); e.value = 'mesh-ca'; e.dispatchEvent(new Event('input', { bubbles: true })); e.value = ''; return ''`)
 	b.wait("the certificates of one issuer", `location.hash === '#/certificates?issuer=mesh-ca' && document.querySelector('h1').textContent === '2 current certificates of mesh-ca'`)
 
 	names := func() []string {

@@ -199,8 +199,9 @@ document.addEventListener('input', e => {
   if (e.target.id === 'q') typed = setTimeout(suggest, 150);
   const page = e.target.dataset.filter;
   if (!page) return;
+  const { name, value } = e.target; // a refresh may reset the field before the timer fires
   typed = setTimeout(() => { // the address says what is shown, and the way back leads to the page before
-    history.replaceState(null, '', '#/' + withQuery(page, location.hash.split('?')[1], { [e.target.name || 'q']: e.target.value, cursor: '' }));
+    history.replaceState(null, '', '#/' + withQuery(page, location.hash.split('?')[1], { [name || 'q']: value, cursor: '' }));
     show(true);
   }, 250);
 });
