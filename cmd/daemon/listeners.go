@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/timestamp"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -184,6 +185,9 @@ func (d *Daemon) readyFor(what string) error {
 	if what != transport.ReadyForSign {
 		if err := cmp.Or(d.crlGate.CheckReady(), d.crlStart.Check()); err != nil {
 			return err
+		}
+		if issuing.AwaitsFirstNodeTLS(v, row, lifecycle.Instant(time.Now().UnixMilli())) {
+			return errors.New("this node has just joined, and is waiting for its certificate for tls_names")
 		}
 	}
 	switch what {

@@ -92,13 +92,14 @@ type issuedCert struct {
 	view func() *state.View
 	own  func() *tls.Certificate // has the identity key
 
-	mu     sync.Mutex
-	cert   *tls.Certificate // nil = none
-	index  uint64           // of the state that cert was read from
-	loaded time.Time
+	mu       sync.Mutex
+	cert     *tls.Certificate // nil = none
+	index    uint64           // of the state that cert was read from
+	nextLoad time.Time
 }
 
 // issuedCertKept limits how often handshakes read the state file while the state keeps changing.
+// It does not delay the first certificate, because the node reports ready as soon as the state has it.
 const issuedCertKept = 250 * time.Millisecond
 
 // forClient returns nil if the client should get the certificate from the node's own CA.
@@ -109,10 +110,12 @@ func (c *issuedCert) forClient(hello *tls.ClientHelloInfo) (cert *tls.Certificat
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if index := v.Position().Index; index != c.index && now.Sub(c.loaded) > issuedCertKept {
-		c.loaded = now
+	if index := v.Position().Index; index != c.index && now.After(c.nextLoad) {
 		if err = c.load(v, now); err == nil {
 			c.index = index
+		}
+		if err != nil || c.cert != nil {
+			c.nextLoad = now.Add(issuedCertKept)
 		}
 	}
 	if c.cert == nil || now.After(c.cert.Leaf.NotAfter) {

@@ -71,6 +71,25 @@ func awaitCertificate(ctx context.Context, t *testing.T, addr, name string, root
 	}
 }
 
+// checkReadyNodeHasCertificate checks that a new node does not pass /readyz while it fails the handshake of
+// a client with the given configuration.
+func checkReadyNodeHasCertificate(ctx context.Context, t *testing.T, n *node, config *tls.Config, beforeJoin time.Time) {
+	t.Helper()
+	const documentedWait = 20 * time.Second // after that, a node is ready without the certificate
+	for ctx.Err() == nil {
+		ready := n.daemon.readyFor("") == nil
+		conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", n.config.Advertise.API)
+		if err == nil {
+			noError(t, conn.Close())
+			return
+		}
+		if ready && time.Since(beforeJoin) < documentedWait {
+			t.Fatalf("%s is ready, but the handshake fails: %v", n.config.NodeName, err)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
 func TestOneTrustAnchor(t *testing.T) {
 	testenv.NeedServers(t)
 	const name = "pki.example.com"
@@ -122,9 +141,13 @@ func TestOneTrustAnchor(t *testing.T) {
 	roots.AppendCertsFromPEM([]byte(root.RootsPEM))
 	check(nil, os.WriteFile(rootFile, []byte(root.RootsPEM), 0o600))
 
+	awaitCertificate(ctx, t, first.Advertise.API, name, roots, nil) // the CA can issue from now on
+
 	// The second node is no signer, so it has no key of the issuer.
+	beforeJoin := time.Now()
 	enter(ctx, t, c, second)
 	n2 := start(t, second)
+	checkReadyNodeHasCertificate(ctx, t, n2, &tls.Config{ServerName: name, RootCAs: roots}, beforeJoin)
 	var leaf *x509.Certificate
 	for _, addr := range []string{first.Advertise.API, first.Advertise.Public, second.Advertise.API, second.Advertise.Public} {
 		leaf = awaitCertificate(ctx, t, addr, name, roots, nil)
