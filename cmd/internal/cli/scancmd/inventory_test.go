@@ -39,7 +39,6 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
 	"github.com/chancery-project/chancery/cmd/internal/cli/root"
 	"github.com/chancery-project/chancery/fsm/compose"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -478,7 +477,7 @@ func TestInventoryWithCluster(t *testing.T) {
 
 func TestRevokedCertificateOfAPrivateKey(t *testing.T) {
 	ca, leaked := newRoot("corp"), newIdentity()
-	certified := leaked.certified("web", &ca)
+	certified := leaked.certified("web", &ca, func(c *x509.Certificate) { c.SerialNumber = big.NewInt(0x80) })
 	sshCertificate := ssh.MarshalAuthorizedKey(leaked.sshCertificate(ca, -time.Hour, time.Hour))
 	writeFiles(t, map[string]string{"x509": certified.keyPEM() + certified.certPEM(), "ssh": leaked.keyPEM() + string(sshCertificate), "prod": ca.certPEM()})
 
@@ -492,7 +491,7 @@ func TestRevokedCertificateOfAPrivateKey(t *testing.T) {
 
 	issuer := wire.Match{Query: fmt.Sprintf("%x", sha256.Sum256(ca.cert.RawSubject)), Type: wire.MatchIssuer, Status: wire.MatchGood, ID: "kid", PublicKey: ca.spki()}
 	revoked := compromised
-	revoked.Query = "kid:" + string(lifecycle.NewRawSerial(certified.cert.SerialNumber.Bytes()))
+	revoked.Query = "kid:0080" // in DER, a leading zero keeps the number positive
 	inv := scanAll(t, node(t, new([]string), issuer, revoked), 5, "x509 --trusted prod")
 	if inv.find(leaked).Status == "exposed" || !strings.Contains(strings.Join(inv.Compared.Limits, "\n"), "without its CRL") {
 		t.Errorf("the cluster's own revoked certificate gives %+v", inv)
