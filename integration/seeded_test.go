@@ -22,7 +22,7 @@ type seededFault struct {
 	quick    bool // also in `make test-all`
 }
 
-// faultScenario is a scenario made for one error, or for two that show in the same way.
+// faultScenario is a scenario made for one error, or for several that show in the same way.
 type faultScenario struct{ run func(*scenarioRun) }
 
 var (
@@ -53,7 +53,7 @@ var seededFaults = []seededFault{
 	{fault.GrantAfterRestart, grantsBeforeStart, false},
 	{fault.StaleGood, tooOldForGood, false},
 	{fault.CachedGood, askedTwice, false},
-	{fault.DuplicateApply, unheard, true},
+	{fault.DuplicateApply, appliesNothing, true},
 	{fault.AckBeforeReleases, insideRelease, false},
 	{fault.AckBeforeApply, appliesNothing, false},
 	{fault.NoWait, unheard, false},
@@ -213,7 +213,19 @@ func stuckApply(s *scenarioRun) {
 	other.at(fault.ApplyBatch, fault.Sleep, 7000)
 	w, took := s.suspend(other)
 	s.expectFenced("a node that does not apply", w, took, 15*time.Second)
+	s.expectNoFalseAck(w, other)
 	s.wait(6*time.Second - took)
+}
+
+// expectNoFalseAck reports a response that lists a node as acked, although the node has recorded no
+// acknowledgement. Unlike a late signature, this shows even if the node's lease expires before the
+// response arrives.
+func (s *scenarioRun) expectNoFalseAck(w *withdrawal, n *node) {
+	listed := slices.ContainsFunc(w.outcomes, func(o wire.NodeOutcome) bool { return o.Node == n.name && o.Outcome == wire.Acked })
+	recorded := slices.ContainsFunc(n.record(), func(e event) bool { return e.Name == "ack" && e.Index >= w.index })
+	if listed && !recorded {
+		s.violation("the %s at %d lists %s as acked, but that node has not acknowledged it", w.what, w.index, n.name)
+	}
 }
 
 // replayedGrant gives a node that does not apply an old grant in place of each new one.

@@ -31,6 +31,8 @@ type withdrawal struct {
 	fencedNS   int64  // when it was known to be fenced, 0 = never
 	settledNS  int64
 	restoredAt uint64 // index of the entry that gave the right back, 0 = none known
+
+	outcomes []wire.NodeOutcome // how the right ended on each node, according to the response
 }
 
 // kinds of withdrawals, each as often as it stands here.
@@ -157,7 +159,7 @@ func (r *history) take(w *withdrawal, level string, ask func(context.Context, ..
 	op, err := ask(context.Background(), client.WithRequestID(w.request), client.Wait(level, 12*time.Second))
 	w.back, w.answeredAt = mono(), time.Now().UnixMilli()
 	if err == nil {
-		w.reached = op.Reached
+		w.reached, w.outcomes = op.Reached, op.Nodes
 		if op.Committed != nil {
 			w.index = op.Committed.Index
 		}
