@@ -104,7 +104,8 @@ func (o *Options) childEnv(i int) []string {
 			out = append(out, e)
 		}
 	}
-	if o.KeyStore == "pkcs11" {
+	// An existing node keeps its key store, even if the cluster is restarted without --keystore.
+	if _, err := os.Stat(o.softHSMConf(i)); err == nil {
 		out = append(out, "SOFTHSM2_CONF="+o.softHSMConf(i))
 	}
 	return out
