@@ -22,6 +22,14 @@ check_boundaries() {
 	chancery login --ssh-key lead --out lead.token
 }
 
+check_client_certificate() {
+	local cert=orders.pay.corp.test.pem
+	openssl verify -purpose sslclient -CAfile root.pem -untrusted "$cert" "$cert"
+	openssl verify -purpose sslserver -CAfile root.pem -untrusted "$cert" "$cert"
+	openssl x509 -in "$cert" -noout -subject -nameopt RFC2253 | grep -x 'subject=CN=orders.pay.corp.test'
+	refused shop.corp.test chancery --context ./pay-orders.context cert issue shop.corp.test --issuer dev --profile pay
+}
+
 check_verifier() {
 	export CHANCERY_CONTEXT=./pay-lead.context
 	# The page does not keep what enrol printed, so enroll again.
