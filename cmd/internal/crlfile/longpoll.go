@@ -17,13 +17,17 @@ const (
 	maxWait = 45 * time.Second
 	// minProxyTimeout is how long a request must last before its failure can be a proxy's timeout.
 	minProxyTimeout = 4 * time.Second
+	// startupGrace is how long a server may respond without waiting before it counts as one that never
+	// waits. A restarted node does not wait until it has heard from a quorum.
+	startupGrace = 30 * time.Second
 )
 
 // A longPoll is what a Follower has learned about waiting at one server. One goroutine uses it at a time.
 type longPoll struct {
-	maxWait    time.Duration
-	lastCutOff time.Duration // how long the last failed request lasted
-	warn       func(string)  // nil after the first warning
+	maxWait         time.Duration
+	lastCutOff      time.Duration // how long the last failed request lasted
+	notWaitingSince time.Time     // zero if the last request waited or failed
+	warn            func(string)  // nil after the first warning
 }
 
 func (f Follower) newLongPoll(source string) *longPoll {
@@ -49,6 +53,15 @@ func (p *longPoll) noteCutOff(err error, after time.Duration) bool {
 	return repeated
 }
 
+// noteNotWaiting records a response for which the server did not wait, and reports whether that has
+// lasted too long for a restart to be the cause.
+func (p *longPoll) noteNotWaiting() bool {
+	if p.notWaitingSince.IsZero() {
+		p.notWaitingSince = time.Now()
+	}
+	return time.Since(p.notWaitingSince) >= startupGrace
+}
+
 func (p *longPoll) warnOnce(text string) {
 	if p.warn != nil {
 		p.warn(text)
@@ -57,7 +70,7 @@ func (p *longPoll) warnOnce(text string) {
 }
 
 // awaitChange reports whether the server's CRLs change before ctx's deadline. It reconnects after a
-// failure, but gives up on a server that does not wait, such as a cache or an older node.
+// failure, but gives up on a server that never waits, such as a cache or an older node.
 func (s *server) awaitChange(ctx context.Context, failed bool, poll *longPoll) bool {
 	etag := strings.TrimPrefix(s.cache.listing(s.source).ETag, "W/")
 	if etag == "" && failed {
@@ -82,18 +95,26 @@ func (s *server) awaitChange(ctx context.Context, failed bool, poll *longPoll) b
 		if isAbsent(err) {
 			return false
 		} else if err != nil {
+			poll.notWaitingSince = time.Time{}
 			failed = ctx.Err() != nil || !poll.noteCutOff(err, time.Since(began))
 			continue
 		}
 		_ = resp.Body.Close() // it is empty
+		// A node releases the request when it stops, and does not wait until it has caught up again.
+		early := time.Since(began) < wait*9/10
+		waited := !early || resp.Header.Get("Preference-Applied") != ""
+		if waited {
+			poll.notWaitingSince = time.Time{}
+		}
 		if current := strings.TrimPrefix(resp.Header.Get("Etag"), "W/"); resp.StatusCode == http.StatusOK && current != "" && current != etag {
 			return true
 		}
-		// A node releases the request when it stops, and does not wait until it has caught up again.
-		early := time.Since(began) < wait*9/10
-		if early && !failed && resp.Header.Get("Preference-Applied") == "" {
+		if !waited && poll.noteNotWaiting() && !failed {
 			poll.warnOnce("the server does not wait for changes, so a new CRL can take until the next poll")
 			return false
+		}
+		if !waited {
+			s.client.CloseIdleConnections() // the node may have too many connections to wait
 		}
 		if failed = early; !failed {
 			backoff = firstBackoff
