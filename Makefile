@@ -17,9 +17,9 @@ upgrade vuln drill: export GOTOOLCHAIN = $(shell cat scripts/package/toolchain)
 WITH_MODULE_GO := $(CURDIR)/scripts/test/with-module-go
 
 # `make lint` ignores code that this commit already had.
-LINTBASE ?= 2726e297
+LINTBASE ?= 5c5584c3
 # The last release, for `make compat`, `make bench-release` and `make helm-upgrade-test`.
-RELEASE ?= 2726e297
+RELEASE ?= 5c5584c3
 
 VERSION := $(shell scripts/package/version 2>/dev/null)
 COMMIT  := $(shell git rev-parse HEAD 2>/dev/null || echo unknown)

@@ -35,6 +35,7 @@ var releases = []release{
 	{"b734c86", command.Format6},
 	{"3b9723b", command.Format7},
 	{"2726e297", command.Format8},
+	{"5c5584c3", command.Format9},
 }
 
 // TestUpgrade upgrades a cluster of each release node by node, goes back to the release,

@@ -288,6 +288,7 @@ func TestReleasedFormatsAreFrozen(t *testing.T) {
 		6: {160, 165},
 		7: {87, 161},
 		8: {},
+		9: {134, 135},
 	}
 	for _, k := range kinds() {
 		format := registry[k].format

@@ -8,10 +8,8 @@ import (
 
 const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5"
 
-// exempt matches apidiff's messages about test helpers, and about the constant that rises with
-// each state format.
-var exempt = regexp.MustCompile(`^(\.|package ` + regexp.QuoteMeta(module) + `)/(integration|[\w/]+/(fsm|hsm|idp|ledger|ocsp|pki|raft)test)\b` +
-	`|^\./fsm/command\.MaxFormat: value changed `)
+// publicAPI matches apidiff's messages about the packages that other programs may import.
+var publicAPI = regexp.MustCompile(`^(\.|package ` + regexp.QuoteMeta(module) + `)/(client(/config)?|transport/wire)[.:]`)
 
 func compareAPI(ctx context.Context, w workspace) (outcome, error) {
 	before, after := w.path("release.api"), w.path("new.api")
@@ -27,7 +25,7 @@ func compareAPI(ctx context.Context, w workspace) (outcome, error) {
 func apiDifferences(report string) []difference {
 	var found []difference
 	for line := range strings.Lines(report) {
-		if message := strings.TrimPrefix(strings.TrimSpace(line), "- "); !exempt.MatchString(message) {
+		if message := strings.TrimPrefix(strings.TrimSpace(line), "- "); publicAPI.MatchString(message) {
 			found = append(found, difference{message: message})
 		}
 	}

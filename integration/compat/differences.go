@@ -38,7 +38,11 @@ const (
 	newerFile kind = "newer-file"
 	// nowAccepted is a command line that was a usage error in the release.
 	nowAccepted kind = "now-accepted"
+	// saferDefault is a deliberate change of a default, for which the upgrade notes have a step.
+	saferDefault kind = "safer-default"
 )
+
+var kinds = []kind{corrected, saferDefault, wording, newerFile, nowAccepted}
 
 // An entry permits one difference. differences.toml describes the fields.
 type entry struct {
@@ -61,8 +65,8 @@ func parseEntries(text string) ([]entry, error) {
 	}
 	for i, e := range file.Difference {
 		switch {
-		case !slices.Contains([]kind{corrected, wording, newerFile, nowAccepted}, e.Kind):
-			return nil, fmt.Errorf("entry %d: kind must be %q, %q, %q or %q", i+1, corrected, wording, newerFile, nowAccepted)
+		case !slices.Contains(kinds, e.Kind):
+			return nil, fmt.Errorf("entry %d: kind must be one of %q", i+1, kinds)
 		case e.Kind == newerFile && !slices.Equal(e.Passes, []pass{passRaised}):
 			return nil, fmt.Errorf("entry %d: kind %q is only for the pass %s", i+1, newerFile, passRaised)
 		case len(e.Passes) == 0 || e.Message == "" || e.Reason == "":

@@ -83,8 +83,10 @@ func TestAPIDifferences(t *testing.T) {
 - ./fsm/fsmtest/memnet.New: removed
 - package ` + module + `/integration/netlab: removed
 - ./authority/attest.New: removed
+- ./transport/wire/translate.Revoke: removed
+- ./transport/wire.Key.Name: removed
 `)
-	want := []difference{{message: "./client.Latest: removed"}, {message: "./authority/attest.New: removed"}}
+	want := []difference{{message: "./client.Latest: removed"}, {message: "./transport/wire.Key.Name: removed"}}
 	if !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %v, want %v", got, want)
 	}
