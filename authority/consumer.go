@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/access"
@@ -72,14 +73,21 @@ func (s *Service) registerConsumer(ctx context.Context, req Request, r command.C
 // waits for approvals, the token becomes valid with the last one, and its lifetime is
 // extended accordingly.
 func (s *Service) UpdateConsumer(ctx context.Context, req Request, ifMatch uint64, r command.ConsumerRecord, enrol bool) (Result, string, lifecycle.Instant, error) {
-	return s.UpdateConsumerAndAccept(ctx, req, ifMatch, r, enrol, nil)
+	return s.UpdateConsumerWith(ctx, req, ifMatch, r, ConsumerOptions{Enrol: enrol})
 }
 
-// UpdateConsumerAndAccept is UpdateConsumer with command.UpdateConsumer.AcceptEnrolment, which may be empty.
-func (s *Service) UpdateConsumerAndAccept(ctx context.Context, req Request, ifMatch uint64, r command.ConsumerRecord, enrol bool, accept []byte) (Result, string, lifecycle.Instant, error) {
+// ConsumerOptions selects what an update does besides replacing the registration.
+type ConsumerOptions struct {
+	Enrol           bool   // create another enrolment token
+	AcceptEnrolment []byte // as in command.UpdateConsumer
+	NewTestIdentity bool   // likewise
+}
+
+// UpdateConsumerWith is UpdateConsumer with all options.
+func (s *Service) UpdateConsumerWith(ctx context.Context, req Request, ifMatch uint64, r command.ConsumerRecord, opts ConsumerOptions) (Result, string, lifecycle.Instant, error) {
 	secret, enrolment := s.newEnrolment()
-	body := &command.UpdateConsumer{Consumer: r, AcceptEnrolment: accept}
-	if enrol {
+	body := &command.UpdateConsumer{Consumer: r, AcceptEnrolment: opts.AcceptEnrolment, NewTestIdentity: opts.NewTestIdentity}
+	if opts.Enrol {
 		enrolment.ExpiresAt = enrolment.ExpiresAt.Add(lifecycle.DefaultProposalLife)
 		body.Enrolment = &enrolment
 	} else {
@@ -108,7 +116,7 @@ func (s *Service) UpdateConsumerAndAccept(ctx context.Context, req Request, ifMa
 		if r.TestIdentity == nil && v.TestGrantOf(body) != nil { // the identity was retained for an older client
 			return nil, nil, Refuse(state.Invalid, upgradeClient, "the request would extend the test identity of %s to a new key or enrolment, and this client does not know test identities", r.Name)
 		}
-		warnings = append(warnings, testIdentityWarnings(v, body, enrol)...)
+		warnings = slices.Concat(warnings, testIdentityWarnings(v, body, opts.Enrol), unusableKeyWarnings(v, body))
 		return body, []command.RowRef{state.RefConsumer(c)}, nil
 	})
 	res.Warnings = append(res.Warnings, warnings...)

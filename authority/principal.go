@@ -39,6 +39,9 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 		return &command.AddPrincipal{Principal: r, Replace: replace}, []command.RowRef{ref}, nil
 	})
 	result.Warnings = slices.Concat(result.Warnings, warnings, cannotSignWarning(s.View(), result.Change))
+	if err == nil {
+		result.Warnings = append(result.Warnings, suspensionWarnings(s.View(), r.Name)...)
+	}
 	return result, err
 }
 
@@ -68,9 +71,13 @@ func (s *Service) orTeam(req Request, verb access.Verb) access.Verb {
 
 // RevokePrincipal ends a principal and its tokens.
 func (s *Service) RevokePrincipal(ctx context.Context, req Request, name string) (Result, error) {
-	return s.change(ctx, req.of("principal.revoke"), s.orTeam(req, access.PrincipalEdit), "", func(*state.View) (command.Body, []command.RowRef, error) {
+	result, err := s.change(ctx, req.of("principal.revoke"), s.orTeam(req, access.PrincipalEdit), "", func(*state.View) (command.Body, []command.RowRef, error) {
 		return &command.RevokePrincipal{Name: name}, nil, nil
 	})
+	if err == nil {
+		result.Warnings = append(result.Warnings, suspensionWarnings(s.View(), name)...)
+	}
+	return result, err
 }
 
 // DefaultTokenTTL is the default lifetime of a token, unless max_token_ttl is shorter.

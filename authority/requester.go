@@ -1,8 +1,7 @@
 package authority
 
 import (
-	"crypto/sha256"
-
+	"github.com/chancery-project/chancery/authority/internal/profiles"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -20,21 +19,11 @@ func Requester(v *state.View, issuer lifecycle.KeyID, c Caller) pki.Requester {
 	if c.Claims != nil && p.Team == "" {
 		r.Claim = c.Claims.Values
 	}
-	for _, g := range p.Grants {
-		if p.RevokedAt == 0 && g.Matches(issuer) {
-			r.Roles = append(r.Roles, g.Role)
-		}
-	}
+	r.Roles = profiles.Roles(p, issuer)
 	return r
 }
 
 // ProfileOrBuiltin returns the configured profile of that name, or else the built-in one, or nil.
 func ProfileOrBuiltin(v *state.View, name string) *pki.Profile {
-	if p := v.Profile(name); p != nil {
-		return &pki.Profile{Name: p.Name, Version: p.Version, Terms: p.ProfileTerms, Hash: [sha256.Size]byte(p.Hash)}
-	}
-	if name == lifecycle.ProfileOCSP {
-		return nil
-	}
-	return pki.Builtin(name)
+	return profiles.Find(v, name)
 }

@@ -6,15 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/internal/testgrant"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
-
-// clientProfile decides which names and keys the X.509 certificates of a test identity can have.
-const clientProfile = "client"
 
 // authorizeTestNames requires that the profiles give the caller the names of any test identity to which a
 // change gives access. It returns the rows on which that depends.
@@ -26,50 +23,21 @@ func authorizeTestNames(v *state.View, caller Caller, body command.Body) ([]comm
 	if grant == nil {
 		return v.TestGrantReads(body), nil
 	}
-	t := grant.Identity
 	for _, id := range grant.Keys {
-		var err error
-		profile := clientProfile
-		switch k := v.Key(id); {
-		case k == nil:
-		case k.Purpose == lifecycle.ForCertificate:
-			err = ProfileOrBuiltin(v, profile).AllowsClient(Requester(v, id, caller), t.Name, pki.Names{DNS: t.DNS, URIs: t.URIs})
-			if err == nil {
-				err = v.Cluster().Settings.CheckNotReserved(append([]string{t.Name}, t.DNS...)...)
-			}
-			if err == nil {
-				if denied := authorizeTestLifetimes(v, caller, grant.Consumer); denied != nil {
-					return nil, denied
-				}
-			}
-		case k.Purpose == lifecycle.ForSSH:
-			profile = lifecycle.ProfileSSHLogin
-			err = ProfileOrBuiltin(v, profile).AllowsLogin(Requester(v, id, caller), t.Name)
+		k := v.Key(id)
+		if k == nil {
+			continue
 		}
-		if err != nil {
-			return nil, &Denied{fmt.Sprintf("the test identity of consumer %s requires that %s can request its certificate from %s: %v; "+
-				"choose a name that `chancery profile show %s` allows, or ask an admin to make this change", grant.Consumer, caller.Principal, id, err, profile)}
+		if err := testgrant.CheckProfile(v, caller.Principal, grant.Identity, k); err != nil {
+			profile := testgrant.ClientProfile
+			if k.Purpose == lifecycle.ForSSH {
+				profile = lifecycle.ProfileSSHLogin
+			}
+			return nil, &Denied{fmt.Sprintf("the test identity of consumer %s requires that %s can request its certificate from %s without the claims of a login: %v; "+
+				"see what `chancery profile show %s` allows, or ask an admin of all keys to make this change", grant.Consumer, caller.Principal, id, err, profile)}
 		}
 	}
 	return v.TestGrantReads(body), nil
-}
-
-// authorizeTestLifetimes reserves X.509 test identities for those who can edit the client profile, if it has
-// stricter lifetimes than the built-in one. Test certificates must outlast a rotated CA key's real ones, so
-// they cannot follow those limits.
-func authorizeTestLifetimes(v *state.View, caller Caller, consumer string) error {
-	var setting string
-	switch terms := ProfileOrBuiltin(v, clientProfile).Terms; {
-	case access.Decide(v.Principal(caller.Principal), access.ProfileEdit, "").Allowed:
-		return nil
-	case terms.MaxValidity < pki.Builtin(clientProfile).Terms.MaxValidity:
-		setting = "max_validity"
-	case terms.MaxKeyLifetime != 0:
-		setting = "max_key_lifetime"
-	default:
-		return nil
-	}
-	return &Denied{fmt.Sprintf("the test certificates of consumer %s would exceed the %s of profile %s: ask an admin of all keys to make this change", consumer, setting, clientProfile)}
 }
 
 // checkProbeOptionsFormat names the options that need format 9, which the refusal of Apply does not.
@@ -104,10 +72,8 @@ func checkProbeKey(v *state.View, c *lifecycle.Consumer, spki []byte) error {
 	if err != nil {
 		return Refuse(state.Invalid, "", "the probe key: %v", err)
 	}
-	allowed := ProfileOrBuiltin(v, clientProfile).Terms.Keys
-	if hasKeyFor(v, c.Keys, lifecycle.ForCertificate) && !slices.Contains(allowed, keyType) {
-		return Refuse(state.CertificateRefused, "chancery profile show "+clientProfile, "the probe key has the type %s, and profile %s allows only: %s",
-			keyType, clientProfile, strings.Join(allowed, ", "))
+	if err := testgrant.CheckKeyType(v, keyType); err != nil && hasKeyFor(v, c.Keys, lifecycle.ForCertificate) {
+		return Refuse(state.CertificateRefused, "chancery profile show "+testgrant.ClientProfile, "%v", err)
 	}
 	return nil
 }
@@ -139,16 +105,16 @@ func testIdentityWarnings(v *state.View, body command.Body, enrols bool) (warnin
 			warnings = append(warnings, fmt.Sprintf("the probe gets no JWTs of %s until you add %s to its allowed_callers", id, grant.Consumer))
 		}
 		if below := v.IssuersBelow(id); len(below) > 0 && !slices.ContainsFunc(below, func(k lifecycle.KeyID) bool { return slices.Contains(grant.Keys, k) }) {
-			warnings = append(warnings, fmt.Sprintf("the test identity gets no certificates from the CAs below %s: to test their revocations, add --key %s", id, below[0]))
+			warnings = append(warnings, fmt.Sprintf("the test identity gets no certificates from the CAs below %s: to test their revocations, set it again with --key %s", id, below[0]))
 		}
 	}
 	if len(issuing) == 0 {
 		return append(warnings, "the test identity has no effect, because none of the consumer's keys issues client certificates, SSH certificates or JWTs")
 	}
 	warnings = append(warnings, fmt.Sprintf("the probe gets real credentials for %s, which work at every service that trusts %s: give that name no privileges",
-		grant.Identity.Name, strings.Join(issuing, " or ")))
+		grant.Identity, strings.Join(issuing, " or ")))
 	old := v.TestIdentity(grant.Consumer)
-	if c := v.Consumer(grant.Consumer); c == nil || command.TestIdentityOf(old).Equal(grant.Identity) {
+	if update, ok := body.(*command.UpdateConsumer); !ok || v.KeepsTestIdentity(update) {
 		return warnings
 	}
 	if hadKey := old != nil && len(old.PublicKey) > 0; hadKey || hasKeyFor(v, grant.Keys, lifecycle.ForToken) {
@@ -159,4 +125,51 @@ func testIdentityWarnings(v *state.View, body command.Body, enrols bool) (warnin
 		warnings = append(warnings, "the consumer's earlier tokens and probe key cannot use the new test identity: "+next)
 	}
 	return warnings
+}
+
+// unusableKeyWarnings lists the keys of which a test identity that an update keeps gets no credentials.
+func unusableKeyWarnings(v *state.View, c *command.UpdateConsumer) []string {
+	if !v.KeepsTestIdentity(c) {
+		return nil
+	}
+	var warnings []string
+	name, excluded := c.Consumer.Name, v.ExcludedTestKeys(c)
+	for _, key := range c.Consumer.Keys {
+		switch {
+		case slices.Contains(excluded, key):
+			warnings = append(warnings, fmt.Sprintf("the test identity does not cover %s: to extend it, run %s, and enrol again",
+				key, testgrant.SetAgainCommand(v, name, c.Consumer.TestIdentity)))
+		case testgrant.IsSuspended(v, name, key):
+			warnings = append(warnings, testgrant.WhyUnusable(v, name, key))
+		}
+	}
+	return warnings
+}
+
+// suspensionWarnings lists the suspended test identities that a principal has granted.
+func suspensionWarnings(v *state.View, principal string) []string {
+	var consumers []string
+	for _, c := range v.Consumers() {
+		if c.TestIdentity == nil || !slices.Contains(c.TestIdentity.Grantors(), principal) {
+			continue
+		}
+		if slices.ContainsFunc(c.Keys, func(key lifecycle.KeyID) bool { return testgrant.IsSuspended(v, c.Name, key) }) {
+			consumers = append(consumers, c.Name)
+		}
+	}
+	if len(consumers) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the test identities that %s granted to these consumers are suspended: %s; chancery status shows how to set them again",
+		principal, strings.Join(consumers, ", "))}
+}
+
+// SuspendedTestKeys returns the keys for which a consumer's test identity is suspended.
+func SuspendedTestKeys(v *state.View, c *lifecycle.Consumer) []lifecycle.KeyID {
+	return slices.DeleteFunc(slices.Clone(c.Keys), func(key lifecycle.KeyID) bool { return !testgrant.IsSuspended(v, c.Name, key) })
+}
+
+// ActiveTestIdentity returns a consumer's test identity if it gets credentials of the key, or else nil.
+func ActiveTestIdentity(v *state.View, consumer string, key lifecycle.KeyID) *lifecycle.TestIdentity {
+	return testgrant.Active(v, consumer, key)
 }

@@ -26,11 +26,12 @@ type revocationCase struct {
 }
 
 var (
-	sessions   = []*derivedKind{loginToken, vaultLogin, estPassword, consoleSession, tunnel, eventStream}
-	ownedByIt  = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate, estCertificate, hostCertificate, successorHostCertificate})
-	everything = slices.Concat(ownedByIt, []*derivedKind{apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken, testToken, testCertificate})
-	ofPerson   = []*derivedKind{idToken, vaultLogin, estPassword, ssoSession, consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate, testToken, testCertificate}
-	ofNode     = []*derivedKind{nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate}
+	sessions    = []*derivedKind{loginToken, vaultLogin, estPassword, consoleSession, tunnel, eventStream}
+	ownedByIt   = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate, estCertificate, hostCertificate, successorHostCertificate})
+	everything  = slices.Concat(ownedByIt, []*derivedKind{apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken, testToken, testCertificate})
+	ofPerson    = []*derivedKind{idToken, vaultLogin, estPassword, ssoSession, consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate, testToken, testCertificate}
+	ofPrincipal = slices.Concat(ownedByIt, []*derivedKind{testToken, testCertificate})
+	ofNode      = []*derivedKind{nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate}
 )
 
 const (
@@ -57,7 +58,7 @@ var revocationCases = []revocationCase{
 	{"source.revoke", "token revoke --person $ID", lifecycle.FromPerson, ofPerson, "are revoked too"},
 	{"cert.revoke", "cert revoke --person $ID --reason affiliationChanged --yes", lifecycle.FromPerson, []*derivedKind{personalCertificate}, ""},
 	{"principal.add", "principal grant $NAME --sso-only --break-glass=test", lifecycle.FromClientCert, ownedByIt, renewsNoMore},
-	{"principal.revoke", "principal revoke $NAME", lifecycle.FromPrincipal, ownedByIt, "ACME accounts derived from"},
+	{"principal.revoke", "principal revoke $NAME", lifecycle.FromPrincipal, ofPrincipal, "ACME accounts derived from"},
 	{"source.revoke", "principal revoke $NAME --compromised", lifecycle.FromPrincipal, everything, renewsNoMore},
 	{"node.remove", "node remove $NODE --compromised --yes", lifecycle.FromNode, ofNode, "from renewing themselves"},
 	{"cert.revoke", "cert revoke $ID --reason keyCompromise", lifecycle.FromFirstKey, []*derivedKind{rekeyedCertificate}, ""},

@@ -62,7 +62,8 @@ func (m *recoveryModel) isTestCertificateValid(c probedConsumer, serial string) 
 		return false, err
 	}
 	valid := cert.Revocation == nil
-	return valid, expect("the test certificate is valid", valid, consumer.TestIdentity != nil)
+	inUse := consumer.TestIdentity != nil && len(consumer.TestCredentials.SuspendedKeys) == 0
+	return valid, expect("the test certificate is valid", valid, inUse)
 }
 
 func testIdentitySubject(m *recoveryModel, s *trustSubject) {

@@ -26,7 +26,7 @@ func (s Status) Notices() []Finding {
 	p.run(AboutCluster, p.flappingLinks, p.missingRegions, p.regionLosses, p.leaderRegions)
 	p.run(AboutCluster, func() { p.slowDisks(false) })
 	p.run(AboutCluster, p.slowKeyStores)
-	p.run(AboutConsumers, func() { p.consumerTokens(false) })
+	p.run(AboutConsumers, func() { p.consumerTokens(false) }, p.suspendedTestIdentities)
 	p.found = append(p.found, s.ProbeNotices()...)
 	p.run(AboutCluster, p.kitUnknown)
 	p.run(AboutIssuer, p.retiredRoots, p.narrowedRoots, func() { p.expiringChains(false) }, func() { p.unlistedCAs(false) })

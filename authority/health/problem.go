@@ -104,6 +104,7 @@ const (
 	codeWithdrawnAccepted     Code = "withdrawn_key_accepted"
 	codeConsumerUntested      Code = "consumer_untested"
 	codeTestOutdated          Code = "consumer_test_outdated"
+	codeTestIdentitySuspended Code = "test_identity_suspended"
 	codeKeyCertificateInvalid Code = "key_certificate_invalid"
 	codeRevokedCAAccepted     Code = "revoked_ca_accepted"
 	codeKeyReported           Code = "key_reported_compromised" // a notice unless the report is about the key's own certificate

@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/internal/rehearsal"
+	"github.com/chancery-project/chancery/authority/internal/testgrant"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -48,7 +49,7 @@ func planTests(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tas
 				continue
 			}
 			uses := rehearsal.Missing(v, v.TestSeries(name, c.Name, kid), now)
-			if len(uses) == 0 {
+			if len(uses) == 0 || testgrant.Active(v, c.Name, name) == nil {
 				continue
 			}
 			if why, err := v.WhyProbeKeyRefused(c.Name, name); why != "" || err != nil {
@@ -94,8 +95,8 @@ func (s *Service) issueTest(ctx context.Context, t testTask) error {
 	}
 	var identity *lifecycle.TestIdentity
 	checkIdentity := func(v *state.View) error {
-		if now := v.TestIdentityFor(t.Consumer, t.Key); now == nil || (identity != nil && now.Index != identity.Index) {
-			return authority.Refuse(state.Denied, "", "the test identity of %s has ended or changed", t.Consumer)
+		if now := testgrant.Active(v, t.Consumer, t.Key); now == nil || (identity != nil && now.Index != identity.Index) {
+			return authority.Refuse(state.Denied, "", "the test identity of %s has ended, changed or been suspended", t.Consumer)
 		}
 		return nil
 	}
@@ -105,6 +106,7 @@ func (s *Service) issueTest(ctx context.Context, t testTask) error {
 		}
 		identity = m.View.TestIdentity(t.Consumer)
 		profile := pki.TestProfile(key.Purpose, t.Use)
+		profile.Terms.DefaultValidity = testgrant.Lifetime(m.View, t.Consumer, t.Key, t.Use)
 		j.item = command.IssueItem{Serial: s.newSerial().TaggedAsTest(t.Consumer), Profile: profile.Name, Requester: t.Consumer, Test: t.Use}
 		if j.draft, err = s.draftTest(m, identity, profile, &j.item); err != nil {
 			return nil, refuseDraft(j.Issuer, err)
@@ -202,7 +204,7 @@ func (s *Service) issueMissingTests(ctx context.Context, v *state.View, previous
 // isStillMissing reports whether no other holder of a shared key has issued the certificate meanwhile.
 func (s *Service) isStillMissing(t testTask) bool {
 	v := s.Ledger.View()
-	return v.TestIdentityFor(t.Consumer, t.Key) != nil && slices.Contains(rehearsal.Missing(v, v.TestSeries(t.Key, t.Consumer, t.KID), s.now()), t.Use)
+	return testgrant.Active(v, t.Consumer, t.Key) != nil && slices.Contains(rehearsal.Missing(v, v.TestSeries(t.Key, t.Consumer, t.KID), s.now()), t.Use)
 }
 
 func (s *Service) noteTestFailure(ctx context.Context, t testTask, a *testAttempt, err error) {

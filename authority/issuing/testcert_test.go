@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -200,9 +201,20 @@ func TestCompromisedProbeKeyStopsIssuance(t *testing.T) {
 }
 
 func TestRefusedTestCertificateBacksOff(t *testing.T) {
-	f := newFleet(t, 2)
+	f := newFleet(t, 0)
+	f.key = "limited"
+	key := command.CreateKey{Name: f.key, Purpose: lifecycle.ForCertificate, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "r",
+		Policy:    lifecycle.DefaultPolicy(lifecycle.ForCertificate, lifecycle.ES256),
+		Instances: []command.Intent{{Node: f.ledger.NodeID(), CKAID: ledgertest.CKAID("limited1")}}}
+	terms := lifecycle.DefaultIssuerTerms(lifecycle.IssuingIssuer, "test limited")
+	terms.Names.ExcludedDNS = []string{"other.test"}
+	f.ledger.Must(t, &command.CreateIssuer{Key: key, Of: lifecycle.IssuingIssuer, Parent: "root", Terms: terms})
+	f.activate(f.key, 1)
+	f.keep()
+	f.register("app-0", nil)
+	f.register("app-1", nil)
 	r := f.record("app-0")
-	r.TestIdentity.DNS = []string{"not a host name"}
+	r.TestIdentity.DNS = []string{"probe.other.test"}
 	f.asOwner(&command.UpdateConsumer{Consumer: r})
 	attempts, rest := f.service.issueMissingTests(ctx, f.ledger.View(), nil)
 	if got := len(f.ledger.View().TestSeries(f.key, "app-1", f.kid()).Certificates); got != 6 || rest != firstPause {

@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/idp"
+	"github.com/chancery-project/chancery/authority/internal/testgrant"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -146,11 +147,14 @@ func (s *Signer) testToken(ctx context.Context, j *job) (TestToken, error) {
 // whyNoTestToken explains what the caller lacks.
 func whyNoTestToken(v *state.View, r *Request, right *state.SigningRight) string {
 	name := r.Caller.Principal
+	unusable := testgrant.WhyUnusable(v, name, lifecycle.KeyID(r.Key))
 	switch {
 	case right.Lacks&state.LacksCaller != 0:
 		return fmt.Sprintf("the principal of consumer %s was revoked", name)
 	case v.TestIdentity(name) == nil:
 		return fmt.Sprintf("consumer %s has no test identity: register it with --probe-as and --probe-audience", name)
+	case unusable != "":
+		return unusable
 	case right.Token != nil && right.Token.Unsigned:
 		return "the cluster requires signed changes, and none has accepted this token's enrolment: run the command that chancery consumer enrol printed"
 	case !v.TestIdentity(name).AllowsToken(r.Caller.TokenID):

@@ -80,9 +80,20 @@ func newProbeFixture(t *testing.T, change func(*lifecycle.Policy)) *probeFixture
 
 	f.shop = command.ConsumerRecord{Name: "shop", Owner: "o", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{"api", "ci"}, Lifetime: lifecycle.Day,
 		TestIdentity: &command.TestIdentity{Name: "chancery-probe", Audience: "shop-api", Issuer: "https://issuer.test"}}
+	f.setGrantorRoles(lifecycle.Admin, lifecycle.Signer)
 	f.ledger.Must(t, &command.RegisterConsumer{Consumer: f.shop})
 	f.addToken("token-shop")
 	return f
+}
+
+// setGrantorRoles replaces the roles of the admin, who sets the test identity.
+func (f *probeFixture) setGrantorRoles(roles ...lifecycle.Role) {
+	old := f.ledger.View().Principal(ledgertest.Admin)
+	admin := command.PrincipalRecord{Name: old.Name, Kind: old.Kind, SSHKeys: old.SSHKeys, Certs: old.Certs}
+	for _, role := range roles {
+		admin.Grants = append(admin.Grants, lifecycle.Grant{Role: role, Keys: "*"})
+	}
+	f.ledger.Must(f.t, &command.AddPrincipal{Principal: admin, Replace: true})
 }
 
 func (f *probeFixture) addToken(id string) {
@@ -201,13 +212,15 @@ func TestTestTokensEndWithTheRightToSign(t *testing.T) {
 				c.TestIdentity = &command.TestIdentity{Name: "other", Audience: "shop-api"}
 			})
 		},
-		"key not listed":   func(f *probeFixture) { f.update(func(c *command.ConsumerRecord) { c.Keys = []lifecycle.KeyID{"ci"} }) },
-		"consumer retired": func(f *probeFixture) { f.ledger.Must(f.t, &command.RetireConsumer{Name: "shop", Comment: "test"}) },
-		"token revoked":    func(f *probeFixture) { f.ledger.Must(f.t, &command.RevokeToken{ID: "token-shop"}) },
-		"key replaced":     func(f *probeFixture) { f.ledger.Must(f.t, replacementOf(f.fixture, "api")) },
-		"other callers":    func(f *probeFixture) { f.setPolicy(func(p *lifecycle.Policy) { p.AllowedCallers = []string{"robot"} }) },
-		"other audiences":  func(f *probeFixture) { f.setPolicy(func(p *lifecycle.Policy) { p.Audiences = []string{"bank"} }) },
-		"other issuer":     func(f *probeFixture) { f.setPolicy(func(p *lifecycle.Policy) { p.Issuer = "https://other.test" }) },
+		"key not listed":    func(f *probeFixture) { f.update(func(c *command.ConsumerRecord) { c.Keys = []lifecycle.KeyID{"ci"} }) },
+		"consumer retired":  func(f *probeFixture) { f.ledger.Must(f.t, &command.RetireConsumer{Name: "shop", Comment: "test"}) },
+		"token revoked":     func(f *probeFixture) { f.ledger.Must(f.t, &command.RevokeToken{ID: "token-shop"}) },
+		"key replaced":      func(f *probeFixture) { f.ledger.Must(f.t, replacementOf(f.fixture, "api")) },
+		"other callers":     func(f *probeFixture) { f.setPolicy(func(p *lifecycle.Policy) { p.AllowedCallers = []string{"robot"} }) },
+		"grantor's role":    func(f *probeFixture) { f.setGrantorRoles(lifecycle.Admin) },
+		"grantor no caller": func(f *probeFixture) { f.setPolicy(func(p *lifecycle.Policy) { p.AllowedCallers = []string{"shop"} }) },
+		"other audiences":   func(f *probeFixture) { f.setPolicy(func(p *lifecycle.Policy) { p.Audiences = []string{"bank"} }) },
+		"other issuer":      func(f *probeFixture) { f.setPolicy(func(p *lifecycle.Policy) { p.Issuer = "https://other.test" }) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newProbeFixture(t, nil)

@@ -96,6 +96,7 @@ func approvable() []Body {
 			out = append(out, c)
 		case *UpdateConsumer:
 			c.Consumer.TestIdentity, c.AcceptEnrolment = exampleTestIdentity(), filled(0xee)
+			c.NewTestIdentity = true
 			out = append(out, c)
 		case *RetireConsumer, *WaiveConsumer, *ResumeVersion, *ConfirmRecovery, *ActivateVersion, *ScheduleDestroy, *RevokePrincipal, *SkipGate:
 			out = append(out, c)

@@ -23,7 +23,13 @@ func (c *OfferTestCertificates) Check() error { return checkSerials(c.Serials) }
 // has ended. Only the leader itself proposes it.
 type RevokeTestCertificates struct {
 	Serials []lifecycle.Serial `cbor:"1,keyasint"`
+
+	// Suspended revokes all of them because their test identity is suspended. Apply cannot check that,
+	// because it does not evaluate profiles. From Format 10 on.
+	Suspended bool `cbor:"2,keyasint,omitempty" json:",omitempty"`
 }
+
+func (c *RevokeTestCertificates) format() uint64 { return format10If(c.Suspended) }
 
 // Kind implements Body.
 func (*RevokeTestCertificates) Kind() Kind { return KindRevokeTestCertificates }

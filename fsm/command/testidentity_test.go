@@ -18,6 +18,7 @@ func TestTestIdentityChecks(t *testing.T) {
 	bad(t, "an empty URI", func(c *UpdateConsumer) { c.Consumer.TestIdentity = &TestIdentity{Name: "probe", URIs: []string{""}} })
 	bad(t, "no probe", func(c *UpdateConsumer) { c.Consumer.TestIdentity, c.Consumer.NoProbe = exampleTestIdentity(), true })
 	bad(t, "a short digest", func(c *UpdateConsumer) { c.AcceptEnrolment = []byte{1} })
+	bad(t, "a new identity without names", func(c *UpdateConsumer) { c.NewTestIdentity = true })
 	bad(t, "a long key", func(c *EnrolConsumer) { c.ProbeKey = make([]byte, maxProbeKeyBytes+1) })
 }
 

@@ -33,6 +33,26 @@ type TestIdentity struct {
 	Tokens []string `cbor:"10,keyasint,omitempty" json:",omitempty"`
 	// Pending is the last enrolment under signed_changes=required, until a signed change accepts it.
 	Pending *TestEnrolment `cbor:"11,keyasint,omitempty" json:",omitempty"`
+
+	// ExcludedKeys has the CAs and JWT keys that were added to the consumer after the identity was set. The
+	// identity gets no credentials of them. From Format 10 on.
+	ExcludedKeys []KeyID `cbor:"12,keyasint,omitempty" json:",omitempty"`
+}
+
+// Grantors returns the principals in GrantedBy, each once.
+func (t *TestIdentity) Grantors() []string {
+	var names []string
+	for _, g := range t.GrantedBy {
+		if !slices.Contains(names, g.By) {
+			names = append(names, g.By)
+		}
+	}
+	return names
+}
+
+// TestsWith reports whether the consumer has a test identity that was set for the key.
+func (c *Consumer) TestsWith(key KeyID) bool {
+	return c.TestIdentity != nil && c.Lists(key) && !slices.Contains(c.TestIdentity.ExcludedKeys, key)
 }
 
 // A TestEnrolment is the token and the probe key of one enrolment.

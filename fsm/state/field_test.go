@@ -263,7 +263,7 @@ var fieldTable = []struct {
 	{command.UnrecordedItem{}, falseExpiry, "NotAfter"},
 	{command.AbandonIntents{}, derivedField, "Serials"},
 	{command.OfferTestCertificates{}, falseRecord, "Serials"},
-	{command.RevokeTestCertificates{}, onlyNarrows, "Serials"},
+	{command.RevokeTestCertificates{}, onlyNarrows, "Serials Suspended"},
 	{command.PruneRevoked{}, derivedField, "Serials"},
 	{command.WarnExpiring{}, falseRecord, "From To Serials Imported"},
 	{lifecycle.CertMark{}, falseRecord, "NotAfter Serial"},

@@ -64,12 +64,17 @@ func (v *View) TestSerials() map[lifecycle.Serial]bool {
 	return serials
 }
 
-// TestIdentityFor is TestIdentity, but also returns nil if the consumer is not registered for the key.
+// TestIdentityFor is TestIdentity, but also returns nil if the identity was not set for the key, or if one
+// of its grantors may not sign with that key. A node that issues certificates also checks the profiles.
 func (r rows) TestIdentityFor(consumer string, key lifecycle.KeyID) *lifecycle.TestIdentity {
-	if id := r.TestIdentity(consumer); id != nil && r.Consumer(consumer).Lists(key) {
-		return id
+	id := r.TestIdentity(consumer)
+	if id == nil || !r.Consumer(consumer).TestsWith(key) {
+		return nil
 	}
-	return nil
+	if r.Cluster().Format >= command.Format10 && r.WhyGrantorMayNotSign(id, r.Key(key)) != "" {
+		return nil
+	}
+	return id
 }
 
 // HasEnded reports whether the identity for which a test certificate was issued has ended or changed.
@@ -278,10 +283,13 @@ func (x *tx) revokeTestCertificates(c *command.RevokeTestCertificates) Outcome {
 		switch {
 		case x.clock > entry.NotAfter:
 			continue
-		case x.HasEnded(s, entry) && (entry.RevokedIndex == 0 || entry.Completed):
+		case (c.Suspended || x.HasEnded(s, entry)) && (entry.RevokedIndex == 0 || entry.Completed):
 			// A completed test has no withdrawal record. The new reason adds one, so that a restore
 			// cannot make any certificate of the ended identity valid again.
 			revocation.Reason, revocation.Comment = lifecycle.CessationOfOperation, "its test identity has ended"
+			if c.Suspended {
+				revocation.Comment = "its test identity was suspended"
+			}
 		case entry.IsOffered():
 			revocation.Reason, revocation.Comment = lifecycle.Superseded, "a test of consumer "+s.Consumer
 			s.Misses++

@@ -14,11 +14,12 @@ import (
 )
 
 // A test identity lets a consumer obtain certificates and JWTs without the role signer. A change that
-// sets it, extends it to another key, or gives the consumer a credential is therefore a TestGrant: its
-// caller must be allowed to request the same certificates and JWTs.
+// sets it or gives the consumer a credential is therefore a TestGrant: its caller must be allowed to
+// request the same certificates and JWTs. The identity works only while that holds for all such callers.
 //
-// New names start a new identity. The probe key, the tokens and the enrolment token of the old one do not
-// carry over, because their holders were authorized only for the old names.
+// An identity never gains a name or a key, and never loses a grantor. Each of those starts a new identity.
+// The probe key, the tokens and the enrolment token of the old one do not carry over, because their holders
+// were authorized only for the old names and keys, and by the old grantors.
 
 // The events of test identities.
 const (
@@ -53,15 +54,41 @@ func (r rows) TestGrantOf(body command.Body) *TestGrant {
 	return declared(body).testGrantOf(r, body)
 }
 
-// testGrantOfUpdate returns a grant if the change sets or widens the identity, or concerns an enrolment.
+// testGrantOfUpdate returns a grant if the change starts a new identity, or concerns an enrolment. Before
+// format 10, a new key extends the identity, and is a grant too.
 func (r rows) testGrantOfUpdate(c *command.UpdateConsumer) *TestGrant {
-	old := r.storedGrant(c.Consumer.Name)
-	widens := old == nil || !old.Identity.Equal(c.Consumer.TestIdentity) ||
-		slices.ContainsFunc(c.Consumer.Keys, func(k lifecycle.KeyID) bool { return !slices.Contains(old.Keys, k) })
-	if widens || c.Enrolment != nil || len(c.AcceptEnrolment) > 0 {
-		return requestedGrant(&c.Consumer)
+	grant := requestedGrant(&c.Consumer)
+	if grant == nil || !r.KeepsTestIdentity(c) {
+		return grant
 	}
-	return nil
+	extends := r.Cluster().Format < command.Format10 && len(withoutKeys(c.Consumer.Keys, r.Consumer(c.Consumer.Name).Keys)) > 0
+	if !extends && c.Enrolment == nil && len(c.AcceptEnrolment) == 0 {
+		return nil
+	}
+	grant.Keys = withoutKeys(grant.Keys, r.ExcludedTestKeys(c))
+	return grant
+}
+
+// KeepsTestIdentity reports whether the consumer has a test identity that the change neither removes nor
+// replaces.
+func (r rows) KeepsTestIdentity(c *command.UpdateConsumer) bool {
+	old := r.TestIdentity(c.Consumer.Name)
+	return old != nil && !c.NewTestIdentity && command.TestIdentityOf(old).Equal(c.Consumer.TestIdentity)
+}
+
+// ExcludedTestKeys returns the CAs and JWT keys that the test identity does not cover after the change.
+func (r rows) ExcludedTestKeys(c *command.UpdateConsumer) []lifecycle.KeyID {
+	if r.Cluster().Format < command.Format10 || !r.KeepsTestIdentity(c) {
+		return nil
+	}
+	old := r.Consumer(c.Consumer.Name)
+	var excluded []lifecycle.KeyID
+	for _, id := range c.Consumer.Keys {
+		if k := r.Key(id); k != nil && k.Purpose.HasTestIdentities() && !old.TestsWith(id) {
+			excluded = append(excluded, id)
+		}
+	}
+	return excluded
 }
 
 // testGrantOfPrincipal returns a grant if the change adds a way to log in as a consumer with a test identity.
@@ -100,7 +127,27 @@ func (r rows) storedGrant(consumer string) *TestGrant {
 	if t == nil {
 		return nil
 	}
-	return &TestGrant{Consumer: consumer, Identity: command.TestIdentityOf(t), Keys: r.Consumer(consumer).Keys}
+	return &TestGrant{Consumer: consumer, Identity: command.TestIdentityOf(t), Keys: withoutKeys(r.Consumer(consumer).Keys, t.ExcludedKeys)}
+}
+
+func withoutKeys(keys, excluded []lifecycle.KeyID) []lifecycle.KeyID {
+	return slices.DeleteFunc(slices.Clone(keys), func(k lifecycle.KeyID) bool { return slices.Contains(excluded, k) })
+}
+
+// WhyGrantorMayNotSign explains why a grantor of a test identity may not sign with a key. It returns "" if
+// all of them may.
+func (r rows) WhyGrantorMayNotSign(t *lifecycle.TestIdentity, k *lifecycle.Key) string {
+	for _, g := range t.GrantedBy {
+		switch p := get[lifecycle.Principal](r.hot, TablePrincipals, g.By); {
+		case p == nil || p.RevokedAt != 0:
+			return fmt.Sprintf("its grantor %s was revoked", g.By)
+		case !p.SignsWith(k.ID):
+			return fmt.Sprintf("its grantor %s does not have the role signer on %s", g.By, k.ID)
+		case !k.Policy.AllowsCaller(g.By):
+			return fmt.Sprintf("its grantor %s is not among the allowed_callers of %s", g.By, k.ID)
+		}
+	}
+	return ""
 }
 
 // testGrantDenial explains why p may not make a change that is a TestGrant, or returns "". The leader
@@ -141,17 +188,26 @@ func (x *tx) checkTestGrant(g *TestGrant) Outcome {
 		return refuse(Invalid, g.Consumer, "a test identity cannot have the name of the principal %s: choose a name without privileges, such as chancery-probe", name)
 	}
 	for _, id := range g.Keys {
-		switch k := x.Key(id); {
-		case k == nil || k.Purpose != lifecycle.ForToken:
-		case t.Audience == "":
-			return refuse(Invalid, g.Consumer, "the key %s signs JWTs, so the test identity requires an audience: add --probe-audience", id)
-		case !k.Policy.Allows(lifecycle.InputJWS):
-			return refuse(Denied, g.Consumer, "the policy of %s does not allow JWTs", id)
-		case len(k.Policy.Audiences) > 0 && !slices.Contains(k.Policy.Audiences, t.Audience):
-			return refuse(Denied, g.Consumer, "the policy of %s allows only these audiences: %s", id, strings.Join(k.Policy.Audiences, ", "))
-		case t.Issuer != "" && k.Policy.Issuer != "" && t.Issuer != k.Policy.Issuer:
-			return refuse(Denied, g.Consumer, "the policy of %s allows only the issuer %s: omit --probe-issuer", id, k.Policy.Issuer)
+		if o := CheckTestClaims(g.Consumer, t, x.Key(id)); !o.OK() {
+			return o
 		}
+	}
+	return Outcome{}
+}
+
+// CheckTestClaims checks the JWTs of a consumer's test identity against the policy of a key. It accepts a
+// key that is nil or signs no JWTs.
+func CheckTestClaims(consumer string, t *command.TestIdentity, k *lifecycle.Key) Outcome {
+	switch {
+	case k == nil || k.Purpose != lifecycle.ForToken:
+	case t.Audience == "":
+		return refuse(Invalid, consumer, "the key %s signs JWTs, so the test identity requires an audience: add --probe-audience", k.ID)
+	case !k.Policy.Allows(lifecycle.InputJWS):
+		return refuse(Denied, consumer, "the policy of %s does not allow JWTs", k.ID)
+	case len(k.Policy.Audiences) > 0 && !slices.Contains(k.Policy.Audiences, t.Audience):
+		return refuse(Denied, consumer, "the policy of %s allows only these audiences: %s", k.ID, strings.Join(k.Policy.Audiences, ", "))
+	case t.Issuer != "" && k.Policy.Issuer != "" && t.Issuer != k.Policy.Issuer:
+		return refuse(Denied, consumer, "the policy of %s allows only the issuer %s: omit --probe-issuer", k.ID, k.Policy.Issuer)
 	}
 	return Outcome{}
 }
@@ -361,7 +417,8 @@ func withdrawsTestIdentity(old, now *lifecycle.Consumer) bool {
 	}
 	return !command.TestIdentityOf(was).Equal(command.TestIdentityOf(is)) ||
 		(len(was.PublicKey) > 0 && !bytes.Equal(was.PublicKey, is.PublicKey)) ||
-		slices.ContainsFunc(old.Keys, func(k lifecycle.KeyID) bool { return !now.Lists(k) })
+		(was.Index != is.Index && len(is.PublicKey) == 0) || // a new identity with the same names
+		slices.ContainsFunc(old.Keys, func(k lifecycle.KeyID) bool { return old.TestsWith(k) && !now.Lists(k) })
 }
 
 // reapplyToTestIdentity ends the identity even if the lost entry only replaced its names or its key. A

@@ -136,7 +136,7 @@ func TestTestGrantsNeedTheSignerRoleAndApproval(t *testing.T) {
 		"register": f.registering(newcomer),
 		"rename":   &command.UpdateConsumer{Consumer: probedAs("other")},
 		"again":    f.enrollingAgain(probedAs("probe")),
-		"add key":  &command.UpdateConsumer{Consumer: probedAs("probe", "other")},
+		"extend":   &command.UpdateConsumer{Consumer: probedAs("probe", "other"), NewTestIdentity: true},
 		"accept":   &command.UpdateConsumer{Consumer: probedAs("probe"), AcceptEnrolment: secretHash("digest")},
 		"JWT rule": consumerRules(t, "github sub=api"),
 		"token":    &command.AddToken{ID: "token-given", Principal: eu, Hash: secretHash("given"), ExpiresAt: f.now().Add(lifecycle.Hour)},
@@ -240,6 +240,9 @@ func TestEndedTestIdentityStaysEnded(t *testing.T) {
 		"its token":         func(*fixture) command.Body { return revokeSources("token:token-eu") },
 		"erin's token":      func(*fixture) command.Body { return revokeSources("token:token-erin") },
 		"erin":              func(*fixture) command.Body { return revokeSources("principal:erin") },
+		"set again": func(*fixture) command.Body {
+			return &command.UpdateConsumer{Consumer: probedAs("probe"), NewTestIdentity: true}
+		},
 		"key replaced": func(f *fixture) command.Body {
 			f.ok(f.enrollingAgain(probedAs("probe")))
 			return f.enrollingWithKey("token-new", "new")

@@ -13,8 +13,8 @@ func (r rows) getsTestTokens(p *lifecycle.Principal, tokenID string, k *lifecycl
 	if p == nil || k == nil || k.Purpose != lifecycle.ForToken {
 		return false
 	}
-	identity := r.TestIdentity(p.Name)
-	if identity == nil || identity.Audience == "" || !identity.AllowsToken(tokenID) || !r.Consumer(p.Name).Lists(k.ID) {
+	identity := r.TestIdentityFor(p.Name, k.ID)
+	if identity == nil || identity.Audience == "" || !identity.AllowsToken(tokenID) {
 		return false
 	}
 	return slices.ContainsFunc(p.Grants, func(g lifecycle.Grant) bool { return g.Role == lifecycle.ConsumerRole && g.Matches(k.ID) })

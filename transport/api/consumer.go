@@ -53,6 +53,9 @@ func (c *call) registerConsumer(req authority.Request, in *wire.RegisterConsumer
 	if len(in.AcceptEnrolment) > 0 {
 		return nil, wire.Errorf(wire.Invalid, "accept_enrolment is for a consumer that is registered and has enrolled")
 	}
+	if in.NewTestIdentity {
+		return nil, wire.Errorf(wire.Invalid, "new_test_identity is for a consumer that is registered: omit it")
+	}
 	rec := translate.Consumer(in.Name, in)
 	if in.NoToken {
 		r, err := c.Service.RegisterConsumerWithoutToken(c.r.Context(), req, rec)
@@ -74,7 +77,8 @@ func (c *call) changeConsumer(req authority.Request, in *wire.RegisterConsumer) 
 		return nil, wire.Errorf(wire.Invalid, "no_token is only for a new consumer: omit it, because an update creates a token only with enrol")
 	}
 	rec := translate.Consumer(c.name(), in)
-	r, secret, expires, err := c.Service.UpdateConsumerAndAccept(c.r.Context(), req, revision, rec, in.Enrol, in.AcceptEnrolment)
+	opts := authority.ConsumerOptions{Enrol: in.Enrol, AcceptEnrolment: in.AcceptEnrolment, NewTestIdentity: in.NewTestIdentity}
+	r, secret, expires, err := c.Service.UpdateConsumerWith(c.r.Context(), req, revision, rec, opts)
 	return c.registration(requested{subject: rec.Name}, r, secret, expires, err)
 }
 
@@ -202,7 +206,7 @@ func (c *call) consumerView(con *lifecycle.Consumer, accepting *health.Acceptanc
 		RetiredAt: wire.Time(con.RetiredAt), RetiredBy: wire.Text(con.RetiredBy), Revision: con.Rev, Ephemeral: con.Ephemeral,
 		ClientsOnly: con.ClientsOnly, NoProbe: con.NoProbe}
 	if t := c.snap.TestIdentity(con.Name); t != nil {
-		w.TestIdentity, w.TestCredentials = (*wire.TestIdentity)(command.TestIdentityOf(t)), testCredentials(t)
+		w.TestIdentity, w.TestCredentials = (*wire.TestIdentity)(command.TestIdentityOf(t)), testCredentials(c.snap.View, con)
 	}
 	if len(con.EnrolHash) > 0 && now < con.EnrolExpiresAt {
 		w.EnrolmentExpiresAt = wire.Time(con.EnrolExpiresAt)
@@ -319,6 +323,9 @@ func consumerEffects(say func(string, ...any), old *lifecycle.Consumer, c *comma
 	differ("clients-only setting", old.ClientsOnly, r.ClientsOnly)
 	differ("no-probe setting", old.NoProbe, r.NoProbe)
 	differ("test identity", command.TestIdentityOf(old.TestIdentity).String(), r.TestIdentity.String())
+	if c.NewTestIdentity {
+		say("the test identity %s would be set again for %s, and the earlier tokens and probe key could not use it", r.TestIdentity, keyNames(r.Keys))
+	}
 	if r.TestIdentity != nil && c.Enrolment != nil {
 		say("the holder of the new enrolment token could obtain real certificates and JWTs for %s", r.TestIdentity.Name)
 	}

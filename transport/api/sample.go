@@ -52,7 +52,7 @@ func (c *call) samples() (any, error) {
 		return nil, err
 	}
 	testIdentity := ""
-	if identity := v.TestIdentity(con.Name); identity != nil {
+	if identity := authority.ActiveTestIdentity(v, con.Name, id); identity != nil {
 		testIdentity = identity.Name
 	}
 	extended := c.query.Has(wire.QueryInstance) && v.Cluster().Format >= command.Format8

@@ -1,18 +1,21 @@
 package api
 
 import (
-	"slices"
-
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-func testCredentials(t *lifecycle.TestIdentity) *wire.TestCredentials {
-	w := &wire.TestCredentials{ProbeKey: t.KeyFingerprint(), Tokens: t.Tokens, GrantedBy: []string{}, EnrolmentPending: t.Pending != nil}
-	for _, g := range t.GrantedBy {
-		if !slices.Contains(w.GrantedBy, g.By) {
-			w.GrantedBy = append(w.GrantedBy, g.By)
-		}
+// testCredentials describes the test identity of a consumer that has one.
+func testCredentials(v *state.View, con *lifecycle.Consumer) *wire.TestCredentials {
+	t := con.TestIdentity
+	w := &wire.TestCredentials{ProbeKey: t.KeyFingerprint(), Tokens: t.Tokens, GrantedBy: t.Grantors(), EnrolmentPending: t.Pending != nil}
+	for _, key := range t.ExcludedKeys {
+		w.ExcludedKeys = append(w.ExcludedKeys, string(key))
+	}
+	for _, key := range authority.SuspendedTestKeys(v, con) {
+		w.SuspendedKeys = append(w.SuspendedKeys, string(key))
 	}
 	return w
 }

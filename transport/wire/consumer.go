@@ -28,6 +28,9 @@ type RegisterConsumer struct {
 
 	// TestIdentity is the name under which the consumer's probe logs in. A PUT without it removes it.
 	TestIdentity *TestIdentity `json:"test_identity,omitempty"`
+	// NewTestIdentity sets TestIdentity again, for all keys and with the caller as its only grantor. The
+	// consumer's earlier tokens and probe key cannot use it. It is for PUT only; new names imply it.
+	NewTestIdentity bool `json:"new_test_identity,omitempty"`
 	// ClientsOnly records that the consumer verifies the certificates of clients, and never those of servers.
 	ClientsOnly bool `json:"clients_only,omitempty"`
 	// NoProbe records that no probe exists for this kind of verifier.

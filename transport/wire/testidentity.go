@@ -16,6 +16,11 @@ type TestCredentials struct {
 	Tokens    []string `json:"tokens,omitempty"`    // IDs of the API tokens that can obtain JWTs
 	GrantedBy []string `json:"granted_by"`          // the principals that set it or gave access to it
 
+	// ExcludedKeys were added to the consumer after the identity was set, so it gets no credentials of them.
+	ExcludedKeys []string `json:"excluded_keys,omitempty"`
+	// SuspendedKeys give it no credentials, because a grantor may no longer request the same ones.
+	SuspendedKeys []string `json:"suspended_keys,omitempty"`
+
 	// EnrolmentPending means that an enrolment waits for RegisterConsumer.AcceptEnrolment.
 	EnrolmentPending bool `json:"enrolment_pending,omitempty"`
 }

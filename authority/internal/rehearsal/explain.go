@@ -5,15 +5,16 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/internal/calimits"
+	"github.com/chancery-project/chancery/authority/internal/testgrant"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// Applies reports whether the key pair kid of a CA issues or has issued test certificates for a consumer.
+// Applies reports whether a consumer has a test identity, and kid is a key pair of one of its CAs.
 func Applies(v *state.View, consumer string, key lifecycle.KeyID, kid string) bool {
 	version := v.VersionByKID(kid)
-	if version == nil || version.Key != key || v.TestIdentityFor(consumer, key) == nil {
+	if version == nil || version.Key != key || v.TestIdentity(consumer) == nil || !v.Consumer(consumer).Lists(key) {
 		return false
 	}
 	purpose := v.Key(key).Purpose
@@ -23,6 +24,9 @@ func Applies(v *state.View, consumer string, key lifecycle.KeyID, kid string) bo
 // WhyNoTest explains why a consumer's test certificates cannot test a revocation, or returns "" if they have
 // or will. certIndex is the entry that revoked certificates of the series' CA key, or 0 if that key is revoked.
 func WhyNoTest(v *state.View, s *lifecycle.TestSeries, certIndex uint64, now lifecycle.Instant) (string, error) {
+	if why := testgrant.WhyUnusable(v, s.Consumer, s.Key); why != "" {
+		return why, nil
+	}
 	p := planner{view: v, now: now}
 	if certIndex == 0 || !IsTrusted(v, s.KID, now) {
 		if stockOf(v, s, now).hasControl {

@@ -13,6 +13,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/internal/testgrant"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -51,6 +52,9 @@ var maxListed = map[cause]int{afterRevocation: 176, retry: 176, afterCompromise:
 // Plan returns the next command, or nil if nothing is due.
 func Plan(v *state.View, now lifecycle.Instant) command.Body {
 	p := planner{view: v, now: now, series: v.AllTestSeries()}
+	if serials := p.suspended(); len(serials) > 0 {
+		return &command.RevokeTestCertificates{Serials: batch(serials), Suspended: true}
+	}
 	if serials := p.ended(); len(serials) > 0 {
 		return &command.RevokeTestCertificates{Serials: batch(serials)}
 	}
@@ -108,6 +112,21 @@ func (p *planner) readHistory() {
 			}
 		}
 	}
+}
+
+// suspended returns the certificates that are still in use, although their identity is suspended.
+func (p *planner) suspended() (serials []lifecycle.Serial) {
+	for _, s := range p.series {
+		if !testgrant.IsSuspended(p.view, s.Consumer, s.Key) {
+			continue
+		}
+		for _, c := range s.Certificates {
+			if p.now <= c.NotAfter && (c.RevokedIndex == 0 || c.Completed) {
+				serials = append(serials, c.Serial)
+			}
+		}
+	}
+	return serials
 }
 
 // ended returns the certificates of identities that have ended, and the expired ones of series that have no

@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"github.com/chancery-project/chancery/authority/internal/testgrant"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -8,8 +9,9 @@ import (
 const (
 	// minSpareLife is how long a spare must last when it is offered, so that it serves until the next daily test.
 	minSpareLife = 25 * lifecycle.Hour
-	// minLongLife is how long a control and the reserves last at least after their CA key stops issuing.
-	minLongLife = 31 * lifecycle.Day
+	// maxLongAge is the age at which a control and the reserves are replaced. With the full lifetime, they
+	// then last at least 31 days after their CA key stops issuing.
+	maxLongAge = 14 * lifecycle.Day
 	// minUsableLife is enough for one test.
 	minUsableLife = 10 * lifecycle.Minute
 
@@ -41,9 +43,9 @@ func Missing(v *state.View, s *lifecycle.TestSeries, now lifecycle.Instant) (use
 
 // wantedUntil returns the earliest expiry of a certificate that need not be replaced yet.
 func wantedUntil(v *state.View, s *lifecycle.TestSeries, use lifecycle.TestUse, now lifecycle.Instant) lifecycle.Instant {
-	until := now.Add(minLongLife)
-	if use == lifecycle.TestSpare {
-		until = now.Add(minSpareLife)
+	until := now.Add(minSpareLife)
+	if use != lifecycle.TestSpare {
+		until = now.Add(testgrant.Lifetime(v, s.Consumer, s.Key, use) - maxLongAge)
 	}
 	if ca := v.CACertByKID(s.KID); ca != nil {
 		return min(until, ca.NotAfter)

@@ -114,6 +114,10 @@ func (p *planner) planRegistration(name string, e *entry[Consumer]) (Registratio
 	if want.ProbeAs != "" || want.ClientsOnly || want.NoProbe {
 		p.planProbeOptions(c, e.at, have, record)
 	}
+	if read.TestCredentials != nil && want.ProbeAs != "" && !record.TestIdentity.Equal(translate.TestIdentity(read.TestIdentity)) {
+		covered := without(have.Keys, read.TestCredentials.ExcludedKeys)
+		p.checkProbeNamesStated(e, want, without(want.Keys, covered))
+	}
 	if exists {
 		c.before, c.reload, c.basedOn, c.intent = have, reloadRegistration(name), client.BasedOn(&read), update
 	} else if len(e.spec.JWTs) == 0 {
@@ -146,6 +150,23 @@ func (p *planner) planProbeOptions(c *Change, at path, have Registration, record
 		c.intent = &command.RegisterConsumer{Consumer: record}
 	case !record.TestIdentity.Equal(translate.TestIdentity(have.testIdentity())):
 		p.plan.Warnf("%s gets a new test identity; if its probe needs a key or JWTs, run chancery consumer register %s --again --out FILE, and enrol again", at, record.Name)
+	}
+}
+
+// checkProbeNamesStated keeps a new test identity from taking names that only the cluster has stored to
+// keys that the previous identity did not cover.
+func (p *planner) checkProbeNamesStated(e *entry[Consumer], want Registration, newKeys []string) {
+	hasValue := map[string]bool{
+		"probe_as":       want.ProbeAs != "",
+		"probe_dns":      len(want.ProbeDNS) > 0,
+		"probe_uris":     len(want.ProbeURIs) > 0,
+		"probe_audience": want.ProbeAudience != "",
+		"probe_issuer":   want.ProbeIssuer != "",
+	}
+	for _, field := range sortedKeys(hasValue) {
+		if len(newKeys) > 0 && hasValue[field] && !e.set[field] {
+			p.addf(e.at, "the new test identity would also cover %s, so the file must contain all its names: add %s", newKeys[0], field)
+		}
 	}
 }
 

@@ -164,7 +164,7 @@ func (b *builder) registerConsumer() command.Body {
 
 func (b *builder) updateConsumer() command.Body {
 	in := request[wire.RegisterConsumer](b)
-	c := &command.UpdateConsumer{Consumer: Consumer(b.name, in), AcceptEnrolment: in.AcceptEnrolment}
+	c := &command.UpdateConsumer{Consumer: Consumer(b.name, in), AcceptEnrolment: in.AcceptEnrolment, NewTestIdentity: in.NewTestIdentity}
 	if in.Enrol {
 		c.Enrolment = &command.Enrolment{}
 	}

@@ -27,11 +27,13 @@ func newCmdConsumerRegister() *cmdutil.Command {
 			With --probe-as, the cluster issues certificates or JWTs for that name to the verifier's
 			probe, and uses them to test revocations. They are real credentials, and work at every service
 			that trusts the key. You must be allowed to request them yourself, and the approvals of
-			principal.write apply. The same holds for --again, --jwt and a new --key while the verifier
-			has a test identity.
+			principal.write apply. The same holds for --again and --jwt while the verifier has a test
+			identity. The identity is suspended while anyone who granted it may not request them.
 
-			--replace and --again keep the test identity. If you change one of its names, the verifier
-			must enroll again. To remove it, pass --probe-as ''. The other --probe options take '' too.`,
+			--replace and --again keep the test identity, and a new --key does not extend it. To extend
+			it, or to replace a suspended one, pass --probe-as and its other names again. After that, or
+			if you change a name, the verifier must enroll again. To remove the identity, pass
+			--probe-as ''. The other --probe options take '' too.`,
 		Examples: []string{
 			"chancery consumer register eu --owner web@example.com --key web --out eu.enrollment",
 			"chancery consumer register intranet --owner ops@example.com --key corp --probe-as chancery-probe --out intranet.token",
@@ -124,6 +126,9 @@ func register(s *cmdutil.Session, c *client.Client, r *wire.RegisterConsumer, ch
 		r.Ephemeral = now.Ephemeral
 	}
 	if err := setProbeOptions(s, r, now); err != nil {
+		return nil, err
+	}
+	if r.NewTestIdentity, err = setsTestIdentityAgain(s, c, r, now); err != nil {
 		return nil, err
 	}
 	if now.TestIdentity != nil && r.TestIdentity == nil {
