@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 )
 
 // RevocationRequest is a request to revoke one certificate, with the fields that the header
@@ -46,6 +47,10 @@ type GatherRevocations struct {
 }
 
 func (*GatherRevocations) Kind() Kind { return KindGatherRevocations }
+
+func (c *GatherRevocations) format() uint64 {
+	return format10If(slices.ContainsFunc(c.Requests, func(r RevocationRequest) bool { return r.Item.Series }))
+}
 
 func (c *GatherRevocations) Check() error {
 	if len(c.Requests) == 0 {

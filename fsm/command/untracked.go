@@ -25,6 +25,9 @@ type UntrackedItem struct {
 	SSHKey       []byte                    `cbor:"10,keyasint,omitempty" json:"ssh_key,omitempty"`    // the public key, for the KRL to list after a compromise
 	SSHKeyID     []byte                    `cbor:"11,keyasint,omitempty" json:"ssh_key_id,omitempty"` // the KRL lists it in place of the serial number 0
 
+	// Series extends the report of a compromised key to the renewals that the key has obtained. From Format 10 on.
+	Series bool `cbor:"12,keyasint,omitempty" json:"series,omitempty"`
+
 	Person lifecycle.PersonID `cbor:"-" json:"-"` // of a reapplied withdrawal; only Apply sets it
 }
 

@@ -103,7 +103,12 @@ func CertName(n int) string {
 
 // Issue are the two entries that announce certificates first to first + batch - 1 and
 // record them.
-func Issue(first, batch int) (intents, record []byte) {
+func Issue(first, batch int) (intents, record []byte) { return issue(first, batch, nil) }
+
+// Renew is Issue for the one certificate n, which renews the one with the serial number old.
+func Renew(n int, old lifecycle.Serial) (intent, record []byte) { return issue(n, 1, &old) }
+
+func issue(first, batch int, replaces *lifecycle.Serial) (intents, record []byte) {
 	at := CertAt(first, batch)
 	announce, entered := &command.IssueIntents{Node: NodeID}, &command.RecordIssued{Node: NodeID}
 	hash := func(b []byte) []byte { sum := sha256.Sum256(b); return sum[:] }
@@ -113,7 +118,7 @@ func Issue(first, batch int) (intents, record []byte) {
 		ms := fmt.Sprintf("%012x", int64(at))
 		announce.Items = append(announce.Items, command.IssueItem{Serial: serial, Issuer: Issuer, Version: 1, KID: IssuerKID, Profile: "server",
 			ProfileHash: hash([]byte("server")), TBSHash: hash(tbs), SPKIHash: hash(spki), Subject: CertName(n), DNS: []string{CertName(n)},
-			NotBefore: at, NotAfter: at.Add(90 * lifecycle.Day), DeadlineAt: at.Add(lifecycle.Minute), Requester: requester(n),
+			NotBefore: at, NotAfter: at.Add(90 * lifecycle.Day), DeadlineAt: at.Add(lifecycle.Minute), Requester: requester(n), Replaces: replaces,
 			RequestID: fmt.Sprintf("%s-%s-7000-8000-%012x", ms[:8], ms[8:], n), RequestDigest: hash([]byte("request"))})
 		entered.Items = append(entered.Items, command.IssuedItem{Serial: serial, DER: der})
 	}

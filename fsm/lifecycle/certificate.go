@@ -133,6 +133,10 @@ type Certificate struct {
 	OfferedIndex uint64 `cbor:"44,keyasint,omitempty" json:",omitempty"`
 	// TestUse is unknown for a test certificate whose record never arrived. From Format 9 on.
 	TestUse TestUse `cbor:"45,keyasint,omitempty" json:",omitempty"`
+
+	// Series is the first certificate of a renewal's series or, if the series began before Format 10, its
+	// last one from before then. That certificate may be archived. From Format 10 on.
+	Series *Serial `cbor:"46,keyasint,omitempty" json:",omitempty"`
 }
 
 // UnusedBefore returns a log index before which no verifier can have seen the certificate. A verifier

@@ -138,6 +138,8 @@ type Cluster struct {
 	Format8At Instant `cbor:"40,keyasint,omitempty" json:",omitempty"`
 	// Format7Index is the entry that raised the format from below 7 to 8 or later. It is 0 if none did.
 	Format7Index uint64 `cbor:"42,keyasint,omitempty" json:",omitempty"`
+	// Format10At is when the format was raised to 10. It is 0 before that, and if the cluster began with it.
+	Format10At Instant `cbor:"43,keyasint,omitempty" json:",omitempty"`
 }
 
 // SequenceFloor keeps KRL versions and SPIFFE sequence numbers above those of lost entries.

@@ -78,6 +78,9 @@ func (x *tx) removeFromSearch(c *lifecycle.Certificate) {
 	x.coldDrop(TableCertRequesters, c.Requester+"\x00"+serial)
 	x.coldDrop(TableCertExpiry, instantKey(c.NotAfter)+serial)
 	x.coldDrop(TableCertKeys, string(c.SPKIHash)+serial)
+	if c.Series != nil {
+		x.coldDrop(TableCertSeries, seriesKey(c))
+	}
 }
 
 // dropCleanMarks deletes the keyClean marks of public keys that have no certificate left.

@@ -75,6 +75,9 @@ const (
 	TableCertRequests   Table = "certrequests"   // request id in binary, requester; serial and digest of the request
 )
 
+// TableCertSeries indexes renewals by lifecycle.Certificate.Series. It is empty before format 10.
+const TableCertSeries Table = "certseries"
+
 // TableUntracked has the revocations of certificates without a row, by binary kid and serial number.
 const TableUntracked Table = "untracked"
 
@@ -95,7 +98,7 @@ var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersio
 	TableConsumers, TableDependents, TableConfirmations, TableDeliveries,
 	TableIssuers, TableCACerts, TableProfiles, TableCRLs, TableResponders, TableTallies,
 	TableCertificates, TableCertDERs, TableRevoked, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
-	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableWithdrawals, TableRecorded,
+	TableCertSeries, TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableWithdrawals, TableRecorded,
 	TableImportedCerts, TableImportedKeys, TableImportBatches,
 	TableImportedKIDs, TableParentCRLs, TableRevokedSources, TablePersonNames, TableSamples, TableTestSeries, TableAccountUse, TableArchives, TableArchiveBlocks, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
 
@@ -115,7 +118,7 @@ func (t Table) Hot() bool {
 func (t Table) Index() bool {
 	switch t {
 	case TableWithdrawals, TableRecorded, TableCertDERs, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
-		TableAccountUse, TableArchiveBlocks, TableImportedKeys:
+		TableCertSeries, TableAccountUse, TableArchiveBlocks, TableImportedKeys:
 		return true
 	}
 	return false

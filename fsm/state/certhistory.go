@@ -2,7 +2,6 @@ package state
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -20,13 +19,7 @@ func (v *View) SerialsRequestedBy(requester string) ([]lifecycle.Serial, error) 
 
 func (v *View) serialsIn(index Table, prefix string) (serials []lifecycle.Serial, err error) {
 	err = v.cold(func(r Reader) error {
-		r.Ascend(index, prefix, func(key string, _ []byte) bool {
-			if !strings.HasPrefix(key, prefix) {
-				return false
-			}
-			serials = append(serials, serialAt(key))
-			return true
-		})
+		serials = serialsWithPrefix(r, index, prefix)
 		return nil
 	})
 	return serials, err

@@ -199,7 +199,25 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 	if renewal {
 		return x.checkRenewal(c, r.Renews, &right)
 	}
-	return refuseCaller(&r, &right)
+	if o := refuseCaller(&r, &right); !o.OK() {
+		return o
+	}
+	return x.checkPredecessorValid(c)
+}
+
+// checkPredecessorValid keeps a renewal with a credential from escaping a concurrent revocation. An ACME order
+// is exempt, because replacing a revoked certificate is what its client is told to do.
+func (x *tx) checkPredecessorValid(c *lifecycle.Certificate) Outcome {
+	if c.Replaces == nil || x.Cluster().Format < command.Format10 {
+		return Outcome{}
+	}
+	if t := get[lifecycle.Token](x.hot, TableTokens, c.TokenID); t != nil && t.Account != nil {
+		return Outcome{}
+	}
+	if old := x.certificate(*c.Replaces); old != nil && old.Revocation != nil {
+		return refuse(CertificateRevoked, old.Serial.String(), "the certificate was revoked at %s (%s), so it cannot be renewed", old.Revocation.At, old.Revocation.Reason)
+	}
+	return Outcome{}
 }
 
 // checkX509Right checks the node's own CA certificate, and the kinds of certificates that are not for

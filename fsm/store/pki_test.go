@@ -116,7 +116,8 @@ func TestAlteredCertificatesAreFound(t *testing.T) {
 				continue
 			}
 			s := open(t, t.TempDir(), Options{})
-			script := append(certified(), fsmtest.Archive(8, 32)...)
+			intent, record := fsmtest.Renew(100, fsmtest.CertSerial(9, 32))
+			script := append(append(certified(), intent, record), fsmtest.Archive(8, 32)...)
 			apply(t, s, batch(1, script))
 			apply(t, s, batch(uint64(len(script))+1, append(signedChange(t, s.View()), sampledKey(t, s.View())...)))
 			altered := false
