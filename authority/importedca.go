@@ -69,11 +69,7 @@ func (s *Service) ImportCRL(ctx context.Context, req Request, batch *command.Imp
 // ImportCRLWithPart is ImportCRL for a request that may also contain a part of the CRL file.
 func (s *Service) ImportCRLWithPart(ctx context.Context, req Request, batch *command.ImportCRL, part *CRLPart) (Result, error) {
 	defer func() { s.approvedCRLs.evict(s.View()) }()
-	r, err := s.change(ctx, req, access.IssuerEdit, batch.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, access.IssuerEdit, batch.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
 		return batch, nil, s.approvedCRLs.check(v, batch, part, s.Now())
 	})
-	if err == nil {
-		r.Warnings = append(r.Warnings, importedCRLWarnings(s.View(), req.Caller.Principal, batch)...)
-	}
-	return r, err
 }

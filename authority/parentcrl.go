@@ -12,7 +12,7 @@ import (
 // ImportParentCRL stores the CRL of an external CA above an issuer. The CRL must be valid now,
 // because verifiers reject every certificate below a CRL that is not.
 func (s *Service) ImportParentCRL(ctx context.Context, req Request, body *command.ImportParentCRL) (Result, error) {
-	r, err := s.change(ctx, req, access.IssuerEdit, body.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, access.IssuerEdit, body.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
 		if _, err := FindIssuer(v, string(body.Issuer)); err != nil {
 			return nil, nil, err
 		}
@@ -26,8 +26,4 @@ func (s *Service) ImportParentCRL(ctx context.Context, req Request, body *comman
 		}
 		return body, nil, nil
 	})
-	if err == nil {
-		r.Warnings = parentCRLWarnings(s.View(), req.Caller.Principal, body.CRL)
-	}
-	return r, err
 }

@@ -53,8 +53,13 @@ func (spec CertRevocationSpec) reported(rows []*lifecycle.Certificate, untracked
 }
 
 // keyPair returns the unrevoked key pair of the cluster that has the certificate's public key, or nil.
-// own reports whether it is that key pair's own CA, code or timestamp certificate.
+// own reports whether it is that key pair's own CA, code or timestamp certificate. It returns nil if the
+// reason concerns only the certificate's issuer.
 func (c reportedCertificate) keyPair(v *state.View) (pair *lifecycle.Instance, own bool, err error) {
+	isCA := c.presented.isCA() || (c.row != nil && isCACertificate(c.row))
+	if !state.ReportsKey(c.reason, isCA) {
+		return nil, false, nil
+	}
 	if c.row != nil && c.row.Instance != "" {
 		return v.UnrevokedKeyPair(c.row.Instance), true, nil
 	}
@@ -71,13 +76,23 @@ func (c reportedCertificate) keyPair(v *state.View) (pair *lifecycle.Instance, o
 	}
 	if ca := v.CACertByKID(pair.KID); ca != nil {
 		links, err := v.CALinks(ca)
-		return pair, slices.ContainsFunc(links, func(l state.CALink) bool { return l.Kind != state.LinkUnused && l.Own().ID == c.id }), err
+		return pair, slices.ContainsFunc(links, c.isOwnCACertificate), err
 	}
 	if pair.Certificate == nil {
 		return pair, false, nil
 	}
 	imported := bytes.Equal(pair.Certificate.DER, encoded)
 	return pair, imported || isEarlierCertificate(c.presented.Cert, pair.Certificate), nil
+}
+
+// isOwnCACertificate reports whether c is the certificate of a link that the key has used, or a CA
+// certificate from the same parent whose record was lost.
+func (c reportedCertificate) isOwnCACertificate(l state.CALink) bool {
+	if l.Kind == state.LinkUnused {
+		return false
+	}
+	lostRecord := c.presented.isCA() && !l.SelfSigned() && l.Own().ID.KID == c.id.KID
+	return l.Own().ID == c.id || lostRecord
 }
 
 // encoded returns the X.509 or SSH certificate, or nil if it was only announced.
@@ -124,11 +139,8 @@ func isEarlierCertificate(untracked *x509.Certificate, current *lifecycle.Instan
 
 // revocation returns what key revoke would propose for the certificate's key pair.
 func (c reportedCertificate) revocation(v *state.View, pair *lifecycle.Instance) command.Revoke {
-	revoke := command.Revoke{Key: pair.Key, Versions: []uint64{pair.Version}, Reason: c.reason, CompromisedSince: c.since,
-		Comment: cmp.Or(c.comment, fmt.Sprintf("its certificate %s was revoked as compromised", c.id.Serial))}
-	if !v.HasOneKeyPair(v.Version(pair.Key, pair.Version)) {
-		revoke.Node = pair.Node
-	}
+	revoke := v.KeyPairRevocation(pair, state.OwnReport{Serial: c.id.Serial, Revocation: &lifecycle.CertRevocation{Reason: c.reason, InvalidityAt: c.since}})
+	revoke.Comment = cmp.Or(c.comment, revoke.Comment)
 	return revoke
 }
 
@@ -166,32 +178,17 @@ func (k keyRevoker) explainDenial(v *state.View, err error, reported []reportedC
 	return err
 }
 
-// obstacle returns why the request cannot revoke a key pair with its own certificate, or "".
-func (k keyRevoker) obstacle(v *state.View, revoke command.Revoke) string {
-	known, certain := k.req.knownFormat(false)
-	switch {
-	case !k.mayRevoke(v, revoke):
-		return "you may not revoke that key"
-	case v.Cluster().Format < command.Format9:
-		return fmt.Sprintf("revoking both at once requires state format %d", command.Format9)
-	case !k.explicit:
-		return "a revocation in bulk revokes only certificates"
-	case certain && known < command.Format9: // such a CLI does not mark the results of a filter
-		return "this client predates that feature"
-	}
-	return ""
-}
-
-// plan returns the revocations of key pairs that go with the certificates. A read error must not prevent
-// the revocation of a certificate, so only warnings reports it.
+// plan returns the revocations of key pairs that go with the certificates. Apply derives most of them itself,
+// but not if the request changes no certificate, or if only the presented file shows whose it is. A read
+// error must not prevent the revocation of a certificate, so only warnings reports it.
 func (k keyRevoker) plan(v *state.View, reported []reportedCertificate) (revocations []command.Revoke) {
+	if v.Cluster().Format < command.Format9 {
+		return nil
+	}
 	for _, c := range reported {
 		pair, own, _ := c.keyPair(v)
-		if pair == nil || !own || revokesKeyPair(revocations, pair.Key, pair.Version, pair.Node) {
-			continue
-		}
-		if revoke := c.revocation(v, pair); k.obstacle(v, revoke) == "" {
-			revocations = append(revocations, revoke)
+		if pair != nil && own && !revokesKeyPair(revocations, pair.Key, pair.Version, pair.Node) {
+			revocations = append(revocations, c.revocation(v, pair))
 		}
 	}
 	return revocations
@@ -215,9 +212,6 @@ func (k keyRevoker) warnings(v *state.View, r Result, reported []reportedCertifi
 		case r.DryRun && revokesKeyPair(planned, pair.Key, pair.Version, pair.Node):
 		default:
 			warnings = append(warnings, k.unrevokedWarning(v, c, pair, own))
-			if own && v.CACertByKID(pair.KID) != nil {
-				warnings = append(warnings, stoppedCAWarning(c, r.DryRun))
-			}
 		}
 	}
 	return slices.Compact(warnings)
@@ -233,24 +227,7 @@ func (k keyRevoker) unrevokedWarning(v *state.View, c reportedCertificate, pair 
 		return fmt.Sprintf("certificate %s has the public key of %s, but is not its own certificate, so this does not revoke that key; if its private key has leaked, run %s",
 			c.id.Serial, name, revoke)
 	}
-	// A dry run cannot tell whether the certificate's revocation alone stops a CA key or a timestamp key.
-	purpose := v.Key(pair.Key).Purpose
-	mayStop := k.req.DryRun && (purpose == lifecycle.ForCertificate || purpose == lifecycle.ForTimestamp)
-	if !mayStop && health.StillSigns(v, pair) {
-		name += ", which still signs"
-	}
-	why := cmp.Or(k.obstacle(v, c.revocation(v, pair)), "the request was planned in an earlier state")
-	return fmt.Sprintf("certificate %s belongs to %s; this does not revoke the key, because %s. To revoke it: %s", c.id.Serial, name, why, revoke)
-}
-
-// stoppedCAWarning describes the report of a CA's own certificate, which checkStopsCA accepts only if it
-// stops that CA key. It names only the certificate, because the caller may not be allowed to read the CA.
-func stoppedCAWarning(c reportedCertificate, dryRun bool) string {
-	tense := "will"
-	if dryRun {
-		tense = "would"
-	}
-	return fmt.Sprintf("the CA key in certificate %s %s issue nothing more, and certificates with that one in their chain %[2]s stop verifying", c.id.Serial, tense)
+	return fmt.Sprintf("certificate %s belongs to %s, which is not revoked before the state format is raised: %s", c.id.Serial, name, revoke)
 }
 
 func unknownKeysWarning(err error) string {

@@ -34,10 +34,6 @@ func init() {
 		ruleCase{code, critical(key, "tsa", "the certificate is revoked\nchancery key rotate tsa"), tsa(func(w *world) {
 			w.pki.Revoke(w.View().Instance(pkitest.TSAName, 1, w.nodes[0]).Certificate.Serial, lifecycle.Superseded)
 		})},
-		ruleCase{code, critical(key, "tsa", "revoked\nchancery key replace tsa --emergency --reason keyCompromise; "+
-			"if it is no longer needed: chancery key revoke tsa --version 1 --reason keyCompromise"), tsa(func(w *world) {
-			w.pki.Revoke(w.View().Instance(pkitest.TSAName, 1, w.nodes[0]).Certificate.Serial, lifecycle.KeyCompromise)
-		})},
 		ruleCase{code, nil, tsa(func(w *world) { revoke(pkitest.CorpName)(w); revoke(pkitest.TSAName)(w) })},
 		ruleCase{code, nil, uncertified(30 * time.Second)},
 		ruleCase{code, warns(key, "tsa", "on node2, so timestamp requests fail there: corp has not issued one"), uncertified(time.Hour)},

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
-	"sync"
 
 	"golang.org/x/crypto/ssh"
 
@@ -40,22 +39,20 @@ func StillSigns(v *state.View, i *lifecycle.Instance) bool {
 }
 
 // ReportedKeyPairs returns the unrevoked key pairs of a version whose own certificate was revoked as
-// compromised. A match of public keys does not count.
+// compromised. There are none from format 10 on, because Apply revokes them.
 func ReportedKeyPairs(v *state.View, ver *lifecycle.Version) (reported []*lifecycle.Instance, err error) {
 	if ver == nil || ver.Distrusts() {
 		return nil, nil
 	}
-	reports := sync.OnceValue(v.KeyReports)
 	for _, i := range v.PublicKeys(ver) {
-		certified := i.Certificate != nil || v.CACertByKID(i.KID) != nil
-		if !certified || v.UnrevokedKeyPair(i.KID) == nil {
+		if v.UnrevokedKeyPair(i.KID) == nil {
 			continue
 		}
-		report, err := reports().Of(i, nil)
+		report, err := v.OwnReport(i)
 		if err != nil {
 			return reported, err
 		}
-		if report != nil && report.Own {
+		if report != nil {
 			reported = append(reported, i)
 		}
 	}
@@ -106,7 +103,7 @@ func (found *keyPairFindings) add(c Cluster, reports state.KeyReports, i *lifecy
 	if report == nil && err == nil {
 		return
 	}
-	name, ca := KeyPairName(c.View, i), c.View.CACertByKID(i.KID)
+	name := KeyPairName(c.View, i)
 	f := Finding{Topic: AboutKey, Subject: string(i.Key), Problem: Problem{Code: codeKeyReported, Hint: RevokeCompromisedHint(c.View, i)}}
 	switch {
 	case err != nil:
@@ -120,16 +117,16 @@ func (found *keyPairFindings) add(c Cluster, reports state.KeyReports, i *lifecy
 		f.Message = fmt.Sprintf("%s with the public key of %s was reported as compromised; that does not prove a leak, so the key is not revoked", what, name)
 		f.Hint = "only if its private key has leaked: " + f.Hint
 		found.notices = append(found.notices, f)
-	case ca != nil && c.View.HasValidChain(ca, c.Now): // see reportedCompromise
 	default:
 		f.Message = fmt.Sprintf("the certificate %s of %s was revoked for %s, but the key is not revoked", report.Serial, name, report.Reason)
 		f.Critical = StillSigns(c.View, i)
 		if f.Critical {
 			f.Message += " and still signs"
 		}
-		// Verifiers already reject such a CA. For another key, cACompromise may be about its issuer only.
-		harmless := ca != nil || report.Reason == lifecycle.CACompromise
-		if replaced := c.View.Key(i.Key).Active != i.Version; replaced && harmless {
+		f.Message += "; it will be revoked " + atFormatRaise
+		ca := c.View.CACertByKID(i.KID)
+		rejectedByVerifiers := ca != nil && !c.View.HasValidChain(ca, c.Now)
+		if replaced := c.View.Key(i.Key).Active != i.Version; replaced && rejectedByVerifiers {
 			found.notices = append(found.notices, f)
 		} else {
 			found.problems = append(found.problems, f)

@@ -22,13 +22,7 @@ func init() {
 		return hash[:]
 	}
 	ruleCases = append(ruleCases,
-		ruleCase{code, warns(key, "tsa", "but the key is not revoked\nchancery key revoke tsa --version 1 --reason keyCompromise"), revokeOwn(lifecycle.KeyCompromise)},
-		ruleCase{"issuer_cannot_issue", critical(issuer, "corp", "revoked\nchancery key replace corp --emergency --reason keyCompromise; "+
-			"if it is no longer needed: chancery key revoke corp --version 1 --reason keyCompromise"), func(w *world) {
-			for _, ca := range w.View().CACerts("corp") {
-				w.pki.Revoke(lifecycle.Serial(ca.Serial), lifecycle.KeyCompromise)
-			}
-		}},
+		ruleCase{code, nil, revokeOwn(lifecycle.KeyCompromise)}, // the key pair is revoked with it
 		ruleCase{"issuer_cannot_issue", critical(issuer, "corp", "revoked\nversion 2 takes over as soon as it is ready"), func(w *world) {
 			revokeCACertificates(0, 1, 2)(w)
 			w.do(&command.PrepareVersion{Key: "corp", Version: 2, Instances: w.intents("corp", 2)})

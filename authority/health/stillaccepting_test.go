@@ -262,9 +262,9 @@ func TestStillAcceptingCrossCertificate(t *testing.T) {
 	e := newEdge(w, "root2", lifecycle.Required)
 	e.kid = w.pki.Root.KID
 	e.reload()
-	w.pki.Revoke(w.View().CACerts("root2")[0].Cross.Serial, lifecycle.CACompromise)
+	w.pki.Revoke(w.View().CACerts("root2")[0].Cross.Serial, lifecycle.PrivilegeWithdrawn)
 	e.pass(2 * time.Minute)
-	e.want(health.TrustRevoked, overdue)
+	e.want(health.TrustRevoked, quiet)
 }
 
 func TestStillAcceptingNamesNoHiddenCA(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -14,7 +13,6 @@ import (
 func (p *problems) unlistedCAs(certain bool) {
 	for _, ca := range p.View.CACerts("") {
 		if !p.View.CAKeyRevoked(ca) {
-			p.reportedCompromise(ca, certain)
 			continue
 		}
 		links, err := p.View.AcceptedLinks(ca, p.Now)
@@ -26,26 +24,6 @@ func (p *problems) unlistedCAs(certain bool) {
 				p.add(severity(certain), codeRevokedCAAccepted, string(ca.Issuer), next,
 					"the key of %s is compromised or distrusted, but verifiers may accept its certificate %s until %s", caName(ca), link.Own().ID.Serial, link.Own().NotAfter)
 			}
-		}
-	}
-}
-
-// reportedCompromise reports a key that is still trusted, although a former parent has revoked one of
-// its certificates as compromised. That parent may be wrong, so the report becomes a notice once the
-// certificate has expired, or if it was limited to the parent's own certificates.
-func (p *problems) reportedCompromise(ca *lifecycle.CACert, certain bool) {
-	links, err := p.View.CALinks(ca)
-	if err != nil && certain {
-		p.add(warning, codeRevokedCAAccepted, string(ca.Issuer), "check this node's disk", "cannot tell whether %s was reported as compromised: %v", caName(ca), err)
-	}
-	for _, link := range links {
-		r := link.Own().Revocation
-		reported := link.Kind != state.LinkUnused && r != nil && r.Reason.IsCompromise()
-		urgent := link.Compromise() != nil && p.Now <= link.Own().NotAfter
-		if reported && urgent == certain && p.View.HasValidChain(ca, p.Now) {
-			p.add(severity(certain), codeRevokedCAAccepted, string(ca.Issuer), hint.RevokeCAKey(p.View, ca)+" --reason keyCompromise",
-				"the certificate %s of %s was revoked as compromised, but its key has another valid certificate", link.Own().ID.Serial, caName(ca))
-			return
 		}
 	}
 }

@@ -84,7 +84,7 @@ func TestCompromiseThroughCrossCertificate(t *testing.T) {
 	c.log.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: serial, Reason: lifecycle.KeyCompromise}}})
 	c.wantIssuance("after the report", "corp", state.KeyRevoked)
 	_, err = c.CrossSignRoot(t.Context(), c.as("ada"), "old", "new")
-	wantError(t, err, "reported as compromised")
+	wantError(t, err, "no valid certificate")
 }
 
 func TestEarlierCertificateOutlivesRevokedCurrentOne(t *testing.T) {
@@ -158,9 +158,8 @@ func TestImportedCRLReportsEarlierCertificateAsCompromised(t *testing.T) {
 		c := newCluster(t)
 		parent, mid := externalHierarchy(t)
 		c.importCA("mid", mid, nil)
-		want := state.KeyRevoked
 		if !sameParent {
-			parent, want = externalCA(t, nil, "New root", nil), state.OK
+			parent = externalCA(t, nil, "New root", nil)
 		}
 		c.recertify("mid", mid, parent)
 		c.log.Must(t, c.rootCRL(1, mid, lifecycle.Superseded))
@@ -168,15 +167,7 @@ func TestImportedCRLReportsEarlierCertificateAsCompromised(t *testing.T) {
 		c.wantIssuance("after its earlier certificate was superseded", "mid", state.OK)
 		wantError(t, state.DryRun(c.View(), c.log.Command(c.rootCRL(2, mid, ""))).Err(), "omits serial")
 		c.log.Must(t, c.rootCRL(2, mid, lifecycle.KeyCompromise))
-		c.run(1)
-		c.wantIssuance("after the compromise", "mid", want)
-
-		status := health.Status{Cluster: health.Cluster{View: c.View(), Now: c.Now()}, Dependents: new(health.Dependents),
-			LateCertificates: func(lifecycle.Instant) (int, []string) { return 0, nil }}
-		asks := slices.ContainsFunc(status.Findings(), func(f health.Finding) bool { return strings.HasPrefix(f.Hint, "chancery key revoke mid") })
-		if asks == sameParent {
-			t.Errorf("same parent: %t, but status asks to revoke the key: %t", sameParent, asks)
-		}
+		c.wantIssuance("after the compromise", "mid", state.KeyRevoked)
 	}
 }
 

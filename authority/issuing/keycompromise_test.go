@@ -156,56 +156,84 @@ func TestKeyPairsOfOneRequestShareItsFence(t *testing.T) {
 	}
 }
 
-func TestOwnCertificateOnlyWarns(t *testing.T) {
-	for want, change := range map[string]func(*cluster, *authority.Request, *authority.CertRevocationSpec){
-		"in bulk": func(_ *cluster, _ *authority.Request, spec *authority.CertRevocationSpec) { spec.Keys = false },
-		"client predates": func(_ *cluster, req *authority.Request, _ *authority.CertRevocationSpec) {
-			req.ClientFormat = command.Format8
-		},
-		"state format 9": nil,
-		"you may not read": func(c *cluster, req *authority.Request, _ *authority.CertRevocationSpec) {
-			c.addAdmin("bo", "corp")
-			*req = c.as("bo")
-		},
-		"you may not revoke": func(c *cluster, req *authority.Request, _ *authority.CertRevocationSpec) {
-			grants := []lifecycle.Grant{{Role: lifecycle.Operator, Keys: "corp"}, {Role: lifecycle.Auditor, Keys: "*"}}
-			c.log.Must(c.t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "bo", Kind: lifecycle.Person, Grants: grants}})
-			*req = c.as("bo")
-		},
+func TestReporterNeedsNoPermissionOnTheKey(t *testing.T) {
+	c := newCodeCluster(t, command.MaxFormat)
+	c.addAdmin("bo", "corp")
+	req := c.as("bo")
+	req.ClientFormat = command.Format8
+	c.report(req, reportWithKeys, c.ownCertificate("release", 0))
+	c.wantVersion("release", lifecycle.Compromised)
+	c.wantReported()
+}
+
+// revokeInLog revokes a certificate in an entry that mentions no key pair.
+func (c *cluster) revokeInLog(cert *x509.Certificate, reason lifecycle.Reason) state.Outcome {
+	serial, _ := lifecycle.SerialOf(cert.SerialNumber.Bytes())
+	return c.log.Must(c.t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: serial, Reason: reason}}})
+}
+
+func TestKeyPairFollowsTheState(t *testing.T) {
+	for _, test := range []struct {
+		key    lifecycle.KeyID
+		reason lifecycle.Reason
+		want   lifecycle.State
+	}{
+		{"release", lifecycle.KeyCompromise, lifecycle.Compromised},
+		{"release", lifecycle.CACompromise, lifecycle.Active},
+		{"release", lifecycle.Superseded, lifecycle.Active},
+		{"corp", lifecycle.KeyCompromise, lifecycle.Compromised},
+		{"corp", lifecycle.CACompromise, lifecycle.Compromised},
+		{"corp", lifecycle.PrivilegeWithdrawn, lifecycle.Active},
 	} {
-		t.Run(want, func(t *testing.T) {
-			format := command.MaxFormat
-			if change == nil {
-				format = command.Format8
+		t.Run(string(test.key)+" "+string(test.reason), func(t *testing.T) {
+			c := newCodeCluster(t, command.MaxFormat)
+			o := c.revokeInLog(c.ownCertificate(test.key, 0), test.reason)
+			c.wantVersion(test.key, test.want)
+			if f := c.View().Fence(o.Index); test.want == lifecycle.Compromised && (f == nil || f.Key != test.key) {
+				t.Errorf("fence = %+v", f)
 			}
-			c := newCodeCluster(t, format)
-			req, spec, cert := c.as("ada"), reportWithKeys, c.ownCertificate("release", 0)
-			if change != nil {
-				change(c, &req, &spec)
-			}
-			plan := req
-			plan.DryRun = true
-			for _, req := range []authority.Request{plan, req, req} {
-				r := c.report(req, spec, cert)
-				wantWarning(t, r, want)
-				if named := strings.Contains(r.Warnings[0], "release, which still signs"); named == (want == "you may not read") {
-					t.Errorf("warning = %q", r.Warnings[0])
-				}
-			}
-			c.wantVersion("release", lifecycle.Active)
-			c.wantReported("critical release")
-			must(c.Revoke(t.Context(), c.as("ada"), authority.RevokeSpec{Key: "release", Reason: "keyCompromise"}))
-			c.wantReported()
 		})
 	}
 }
 
+func TestCACompromiseOfCodeCertificateSparesItsKey(t *testing.T) {
+	c := newCodeCluster(t, command.MaxFormat)
+	c.report(c.as("ada"), authority.CertRevocationSpec{Reason: lifecycle.CACompromise}, c.ownCertificate("release", 0))
+	c.wantVersion("release", lifecycle.Active)
+}
+
+func TestEarlierReportsApplyFromFormat10(t *testing.T) {
+	c := newCodeCluster(t, command.Format9)
+	c.revokeInLog(c.ownCertificate("release", 0), lifecycle.KeyCompromise)
+	c.revokeInLog(c.ownCertificate("nightly", 1), lifecycle.KeyCompromise)
+	c.wantVersion("release", lifecycle.Active)
+	c.wantReported("critical nightly", "critical release")
+
+	o := c.log.Must(t, &command.RaiseFormat{Format: command.Format10})
+	c.wantVersion("release", lifecycle.Compromised)
+	for n, i := range c.View().Instances("nightly", 1) {
+		if revoked := i.Condition == lifecycle.InstanceBad; revoked != (n == 1) {
+			t.Errorf("key pair %d is %s", n, i.Condition)
+		}
+	}
+	if f := c.View().Fence(o.Index); f == nil || len(f.Parts()) != 2 {
+		t.Errorf("fence = %+v", f)
+	}
+	c.wantReported()
+}
+
+func TestReportWarnsBeforeFormat9(t *testing.T) {
+	c := newCodeCluster(t, command.Format8)
+	wantWarning(t, c.report(c.as("ada"), reportWithKeys, c.ownCertificate("release", 0)), "chancery key revoke release")
+	c.wantReported("critical release")
+}
+
 func TestRevokedCertificateStillRevokesKeyPair(t *testing.T) {
-	for _, earlier := range []lifecycle.Reason{lifecycle.CertificateHold, lifecycle.Superseded, lifecycle.KeyCompromise} {
+	for _, earlier := range []lifecycle.Reason{lifecycle.CertificateHold, lifecycle.Superseded, lifecycle.CACompromise} {
 		t.Run(string(earlier), func(t *testing.T) {
 			c := newCodeCluster(t, command.MaxFormat)
 			cert := c.ownCertificate("release", 0)
-			c.report(c.as("ada"), authority.CertRevocationSpec{Reason: earlier, Keys: !earlier.IsCompromise()}, cert)
+			c.report(c.as("ada"), authority.CertRevocationSpec{Reason: earlier}, cert)
 			c.wantVersion("release", lifecycle.Active)
 			if r := c.report(c.as("ada"), reportWithKeys, cert); r.Outcome.Key != "corp" || len(r.Outcome.Groups) != 1 {
 				t.Errorf("outcome = %+v", r.Outcome)
@@ -215,18 +243,6 @@ func TestRevokedCertificateStillRevokesKeyPair(t *testing.T) {
 			wantError(t, err, "was revoked at")
 		})
 	}
-}
-
-func TestStoppedCAIsReportedUntilItsKeyIsRevoked(t *testing.T) {
-	c := newCodeCluster(t, command.MaxFormat)
-	c.addAdmin("bo", "root")
-	plan := c.as("bo")
-	plan.DryRun = true
-	wantWarning(t, c.report(plan, reportWithKeys, c.ownCertificate("corp", 0)), "would issue nothing more")
-	wantWarning(t, c.report(c.as("bo"), reportWithKeys, c.ownCertificate("corp", 0)), "in their chain will stop verifying")
-	c.wantIssuance("after the parent's report", "corp", state.KeyRevoked)
-	c.wantVersion("corp", lifecycle.Active)
-	c.wantReported("warning corp")
 }
 
 func TestDeniedReportSuggestsKeyRevoke(t *testing.T) {
@@ -308,21 +324,21 @@ func TestSamePublicKeyStopsNoKey(t *testing.T) {
 			if kid := c.View().Instances(test.key, 1)[0].KID; c.View().UnrevokedKeyPair(kid) == nil {
 				t.Error("the key pair was revoked")
 			}
-			// An admin's report also revokes a code key's own certificate, but not a root's.
-			if reported := must(health.ReportedKeyPairs(c.View(), c.View().Version("root", 1))); len(reported) > 0 {
-				t.Errorf("key status would warn about %+v", reported)
+			if own := c.View().Instances(test.key, 1)[0].Certificate; own != nil && own.Revocation != nil {
+				t.Errorf("its own certificate was revoked: %+v", own.Revocation)
 			}
 		})
 	}
 }
 
-func TestParentCRLWarnsOfReportedKey(t *testing.T) {
+func TestParentCRLRevokesReportedKey(t *testing.T) {
 	c := newCluster(t)
 	root, sub := externalHierarchy(t)
 	c.importCA("sub", sub, nil)
 	entry := x509.RevocationListEntry{SerialNumber: sub.Cert.SerialNumber, RevocationTime: c.now(), ReasonCode: lifecycle.KeyCompromise.Code()}
 	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: c.now(), NextUpdate: c.now().Add(time.Hour), RevokedCertificateEntries: []x509.RevocationListEntry{entry}}
 	crl := &command.ImportParentCRL{Issuer: "sub", CRL: must(x509.CreateRevocationList(rand.Reader, list, root.Cert, root.Key))}
-	wantWarning(t, must(c.ImportParentCRL(t.Context(), c.as("ada"), crl)), "chancery key revoke sub --version 1")
-	c.wantReported("warning sub")
+	must(c.ImportParentCRL(t.Context(), c.as("ada"), crl))
+	c.wantVersion("sub", lifecycle.Compromised)
+	c.wantReported()
 }

@@ -63,9 +63,16 @@ func TestRootRevokesChainAtEveryDepth(t *testing.T) {
 		for _, issuer := range issuers {
 			_, issueErr := c.tryIssue(c.live(), issuer, "a.test", pkitest.Key(t))
 			_, renewErr := c.live().issuing.Renew(t.Context(), c.renewal(certs[issuer], keys[issuer]))
-			for _, err := range []error{issueErr, renewErr} {
-				if authority.CodeOf(err) != step.want || (err == nil) != (step.want == state.OK) {
-					t.Errorf("%s after %q: %v, want %q", issuer, step.reason, err, step.want)
+			wantRenewal := step.want
+			if issuer == "mid" && step.reason.IsCompromise() { // its key is revoked too
+				wantRenewal = state.NoActiveVersion
+			}
+			for _, got := range []struct {
+				err  error
+				want state.Code
+			}{{issueErr, step.want}, {renewErr, wantRenewal}} {
+				if authority.CodeOf(got.err) != got.want || (got.err == nil) != (got.want == state.OK) {
+					t.Errorf("%s after %q: %v, want %q", issuer, step.reason, got.err, got.want)
 				}
 			}
 			reported := slices.ContainsFunc(problems, func(p health.Problem) bool { return p.Code == health.Unverifiable && string(p.Key) == issuer })

@@ -17,7 +17,7 @@ func TestRevokedCAWithoutHoldersReportsTheRevocation(t *testing.T) {
 		c.log.Must(t, &command.Revoke{Key: "mid", Node: m.id, Reason: lifecycle.CessationOfOperation})
 	}
 	c.createIssuer("low", "mid", lifecycle.Distributed, 0)
-	c.log.Must(t, c.rootCRL(1, mid, lifecycle.CACompromise))
+	c.log.Must(t, c.rootCRL(1, mid, lifecycle.PrivilegeWithdrawn))
 	for _, issuer := range []string{"mid", "low"} {
 		if _, err := c.tryIssue(c.live(), issuer, "a.test", pkitest.Key(t)); authority.CodeOf(err) != state.KeyRevoked {
 			t.Errorf("%s: got %v, want %s", issuer, err, state.KeyRevoked)

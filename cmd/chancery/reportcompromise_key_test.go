@@ -243,9 +243,9 @@ func (k *keySubject) verifyOutput(r *reportCase, output string) {
 		if strings.Contains(output, k.name+" ") {
 			r.t.Errorf("the output shows a key that the caller may not read:\n%s", output)
 		}
-	case r.want == warned, r.want == uncertified:
+	case r.want == warned:
 		r.requireMatch("the output", output, `(?i)warning.*`+k.revokeCommand().String())
-	case r.want == stopped && strings.HasPrefix(r.method.name, "cert revoke"):
+	case r.want == stopped && (strings.HasPrefix(r.method.name, "cert ") || strings.HasPrefix(r.method.name, "issuer import-crl")):
 		r.requireMatch("the output", output, `also revoked? version 1 of the key `+k.name)
 	}
 	if (r.want == stopped || r.want == routine) && strings.Contains(output, "chancery key revoke "+k.name) {
@@ -255,7 +255,7 @@ func (k *keySubject) verifyOutput(r *reportCase, output string) {
 
 func (k *keySubject) verify(r *reportCase, seen clusterObservation) {
 	revoked := r.want == stopped
-	if got, want := k.works(r), !revoked && r.want != uncertified; got != want {
+	if got, want := k.works(r), !revoked; got != want {
 		r.t.Errorf("the key pair signs: %t, want %t", got, want)
 	}
 
@@ -277,7 +277,7 @@ func (k *keySubject) verify(r *reportCase, seen clusterObservation) {
 			advised = advised || (k.revokeCommand().MatchString(p.Hint) && strings.Contains(p.Hint, "key revoke"))
 		}
 	}
-	if want := r.want == warned || r.want == uncertified; advised != want {
+	if want := r.want == warned; advised != want {
 		r.t.Errorf("status advises revoking the key: %t, want %t; its problems: %+v", advised, want, problems)
 	}
 }

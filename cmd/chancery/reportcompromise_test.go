@@ -27,8 +27,6 @@ const (
 	stoppedOnceApproved reportOutcome = "stopped once approved"
 	// warned: the key is not revoked and still signs. The output and status show the command that revokes it.
 	warned reportOutcome = "warned"
-	// uncertified is warned for a key that cannot sign without the certificate that was revoked.
-	uncertified reportOutcome = "uncertified"
 	// routine: the request succeeds, but it reports no compromise.
 	routine reportOutcome = "routine"
 	// refused: the request fails, and changes nothing.
@@ -96,15 +94,14 @@ var reportRows = []reportRow{
 
 	// The key's own certificate, specified explicitly.
 	{revokeSerial, byAdmin, stopped, of(codeKey, timestampKey)},
-	{revokeSerial, byCertOperator, warned, of(codeKey)},
-	{revokeSerial, byCertOperator, uncertified, of(timestampKey)},
+	{revokeSerial, byCertOperator, stopped, of(codeKey, timestampKey)},
 	{revokeSerial, byKeyOperator, refused, of(codeKey)},
 	{revokeSerial, byAuditor, refused, of(timestampKey)},
 	{revokeFile, byOperator, stopped, of(codeKey, timestampKey)},
 	{revokeFile, byAdmin, refused, of(issuingCA)}, // it lacks --ca-cert
 	{revokeCAFile, byAdmin, stopped, of(issuingCA, untrackedCA)},
 	{revokeCAFile, byOperator, stopped, of(issuingCA)},
-	{revokeCAFile, byCertOperator, uncertified, of(issuingCA, untrackedCA)},
+	{revokeCAFile, byCertOperator, stopped, of(issuingCA, untrackedCA)},
 	{revokeCAFile, byAuditor, refused, of(issuingCA)},
 	{revokeCAFile, byAdmin, refused, of(rootCA, externalCA)}, // no CA of the cluster can list it
 	{revokeCAFile, byAdmin, refused, of(crossSignedRoot)},    // the key would keep signing
@@ -112,33 +109,30 @@ var reportRows = []reportRow{
 	{byCommand("cert revoke $SERIAL --reason cACompromise"), byAdmin, stopped, of(issuingCA)},
 	{byCommand("cert revoke $SERIAL --reason superseded"), byAdmin, routine, of(codeKey)},
 	{revokeOneByAPI, byAdmin, stopped, of(codeKey)},
-	{revokeOneByAPI, byCertOperator, warned, of(codeKey)},
-	{acmeRevoke, byOperator, warned, of(codeKey)}, // an ACME account may revoke no key
-	{acmeRevoke, byCertOperator, warned, of(codeKey)},
+	{revokeOneByAPI, byCertOperator, stopped, of(codeKey)},
+	{acmeRevoke, byOperator, stopped, of(codeKey)},
+	{acmeRevoke, byCertOperator, stopped, of(codeKey)},
 	{acmeRevoke, byKeyHolder, refused, of(importedCodeKey)}, // any signer of the key could send this
 	{acmeRevoke, byAuditor, refused, of(codeKey)},
 	{vaultRevoke, byAdmin, routine, of(codeKey)}, // Vault's API has no reasons
 	{vaultRevoke, byAdmin, refused, of(issuingCA)},
 
 	// The key's own certificate, among others.
-	{revokeByName, byAdmin, warned, of(codeKey)},
-	{revokeByName, byAdmin, uncertified, of(issuingCA, timestampKey)},
+	{revokeByName, byAdmin, stopped, of(codeKey, issuingCA, timestampKey)},
 	{revokeByName, byAuditor, refused, of(codeKey)},
-	{byCommand("cert revoke --issuer $ISSUER --all --reason keyCompromise --yes"), byAdmin, warned, of(migratedCodeKey)},
-	{byCommand("cert revoke --issuer $ISSUER --node n1 --profile code --reason keyCompromise --yes"), byOperator, warned, of(migratedCodeKey)},
-	{byCommand("cert revoke --file $SERIALS --reason keyCompromise --yes"), byAdmin, warned, of(codeKey)},
-	{importCRL, byAdmin, warned, of(migratedCodeKey)},
-	{importCRL, byAdmin, uncertified, of(migratedIssuingCA)},
-	{byCommand("cert import $ISSUER.pem --issuer $ISSUER --crl $CRL").after(listOnLongCRL), byAdmin, warned, of(migratedCodeKey)},
-	{importParentCRL, byAdmin, uncertified, of(externalCA)},
+	{byCommand("cert revoke --issuer $ISSUER --all --reason keyCompromise --yes"), byAdmin, stopped, of(migratedCodeKey)},
+	{byCommand("cert revoke --issuer $ISSUER --node n1 --profile code --reason keyCompromise --yes"), byOperator, stopped, of(migratedCodeKey)},
+	{byCommand("cert revoke --file $SERIALS --reason keyCompromise --yes"), byAdmin, stopped, of(codeKey)},
+	{importCRL, byAdmin, stopped, of(migratedCodeKey, migratedIssuingCA)},
+	{byCommand("cert import $ISSUER.pem --issuer $ISSUER --crl $CRL").after(listOnLongCRL), byAdmin, stopped, of(migratedCodeKey)},
+	{importParentCRL, byAdmin, stopped, of(externalCA)},
 	{importParentCRL, byOperator, refused, of(externalCA)},
 
 	// Another certificate for the same public key.
 	{sshRevoke, byAdmin, warned, of(rootCA, issuingCA, externalCA, codeKey, timestampKey)},
 	{sshRevoke, byTenant, warned, of(rootCA)},
 	{sshRevoke, byAuditor, refused, of(rootCA)},
-	{revokeForeign, byAdmin, warned, of(rootCA, codeKey)},
-	{revokeForeign, byAdmin, uncertified, of(issuingCA, timestampKey)}, // it blocks the public key for all issuers
+	{revokeForeign, byAdmin, warned, of(rootCA, codeKey, issuingCA, timestampKey)},
 	{revokeRequested, byAdmin, warned, of(importedArtifactKey)},
 	{acmeRevokeForeign, byKeyHolder, warned, of(importedArtifactKey)},
 	{revokeForeign, byCertOperator, warned, of(issuingCA, timestampKey)},

@@ -131,6 +131,11 @@ type Principal struct {
 	SSOOnly bool `cbor:"13,keyasint,omitempty"`
 	// Registered has an element for each credential that was added at Format 7 or later.
 	Registered []Registration `cbor:"14,keyasint,omitempty"`
+	// ReportedCerts are the elements of Certs for which a certificate was revoked as compromised.
+	// BlockedCerts are those that no longer log in: all of them, unless the admins would be locked out.
+	// From Format 10 on.
+	ReportedCerts []string `cbor:"15,keyasint,omitempty" json:",omitempty"`
+	BlockedCerts  []string `cbor:"16,keyasint,omitempty" json:",omitempty"`
 }
 
 // SignsWith reports whether a role of the principal allows it to sign with the key.

@@ -56,6 +56,10 @@ type Proposal struct {
 
 	Person    PersonID  `cbor:"28,keyasint,omitempty"` // who opened it as RequestedBy; from Format 6 on
 	PersonSub PersonSub `cbor:"29,keyasint,omitempty"` // identifies Person; from Format 7 on
+
+	// OpenedWith records the requester's credential in Source, so that a report of it ends the proposal.
+	// Its Credential is empty. From Format 10 on.
+	OpenedWith *Registration `cbor:"30,keyasint,omitempty" json:",omitempty"`
 }
 
 // FrozenApprover is a person who may approve a proposal, with the keys at the time when it

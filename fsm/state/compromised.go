@@ -172,7 +172,7 @@ func (x *tx) revokeKeyOf(c *lifecycle.Certificate, serial string) {
 		x.alongSeen++
 		it := &command.RevokeItem{Serial: s, Reason: c.Revocation.Reason, InvalidityAt: c.Revocation.InvalidityAt, Scope: scope,
 			Comment: "its public key is that of certificate " + serial}
-		if other, o := x.findRevocable(it); o.OK() && scope.Covers(c, other) {
+		if other, o := x.findRevocable(it); o.OK() && scope.Covers(c, other) && !x.sparesOwnCertificate(c, other) {
 			// One entry per CA key is enough for its KRL to cover the expired certificates.
 			// Revoking them all would use up maxAlong before other keys' live ones.
 			if other.SSH() && x.clock > other.NotAfter && listed[other.Issuer] {

@@ -72,7 +72,7 @@ func TestIssuerGate(t *testing.T) {
 		p.ok(p.bindCA(2, i))
 	}
 	s, _ := lifecycle.SerialOf(p.l.View().CACert(corp, 2, p.nodes[1]).Serial)
-	p.ok(revokeCert(lifecycle.CACompromise, s))
+	p.ok(revokeCert(lifecycle.PrivilegeWithdrawn, s))
 	p.waitsFor(1) // its CA certificate is on the CRL
 	p.ok(&command.SetNodeStatus{ID: p.nodes[1], Status: lifecycle.Quarantined, Reason: "drill"})
 	p.waitsFor() // it would sign nothing

@@ -139,7 +139,7 @@ func TestAnnounceIsRefused(t *testing.T) {
 		}, want: state.InstanceNotHere},
 		{name: "quarantined", first: func(p *pki) { p.quarantine(0) }, want: state.InstanceNotHere},
 		{name: "sealed", first: func(p *pki) { p.ok(p.sealing(0, 1, corp)) }, want: state.Sealed},
-		{name: "its CA revoked by the parent", first: func(p *pki) { p.ok(revokeCert(lifecycle.CACompromise, p.caSerial(0))) }, want: state.NoCACertificate},
+		{name: "its CA revoked by the parent", first: func(p *pki) { p.ok(revokeCert(lifecycle.PrivilegeWithdrawn, p.caSerial(0))) }, want: state.NoCACertificate},
 		{name: "its CA on hold", first: func(p *pki) { p.ok(revokeCert(lifecycle.CertificateHold, p.caSerial(0))) }, want: state.NoCACertificate},
 		{name: "its CA released", first: func(p *pki) {
 			p.ok(revokeCert(lifecycle.CertificateHold, p.caSerial(0)))
@@ -275,7 +275,7 @@ func TestRightThatEndedBetween(t *testing.T) {
 		{"sealed", func(p *pki, _ form) { p.ok(p.sealing(0, 1, "")) }, state.Sealed},
 		{"requester revoked", func(p *pki, _ form) { p.ok(&command.RevokePrincipal{Name: "web-01"}) }, state.Denied},
 		{"token revoked", func(p *pki, _ form) { p.ok(&command.RevokeToken{ID: "token-web-1"}) }, state.Denied},
-		{"CA certificate revoked", func(p *pki, _ form) { p.ok(revokeCert(lifecycle.CACompromise, p.caSerial(0))) }, state.NoCACertificate},
+		{"CA certificate revoked", func(p *pki, _ form) { p.ok(revokeCert(lifecycle.PrivilegeWithdrawn, p.caSerial(0))) }, state.NoCACertificate},
 		{"revoked itself", func(p *pki, f form) { p.ok(revokeCert(lifecycle.KeyCompromise, f.serial)) }, state.CertificateRevoked},
 		{"given up", func(p *pki, f form) {
 			p.pass(lifecycle.Minute)

@@ -62,8 +62,11 @@ func (v *View) KeyReports() KeyReports {
 // sshHash is the SHA-256 of the public key in SSH's encoding, or nil. It reads only the certificates
 // that have this public key.
 func (k KeyReports) Of(i *lifecycle.Instance, sshHash []byte) (*KeyReport, error) {
-	if own, err := k.view.ownCAReport(i.KID); own != nil || err != nil {
-		return own, err
+	switch own, err := k.view.OwnReport(i); {
+	case err != nil:
+		return nil, err
+	case own != nil:
+		return &KeyReport{Serial: own.Serial, Reason: own.Revocation.Reason, Own: true}, nil
 	}
 	spkiHash := sha256.Sum256(i.SPKI)
 	hashes, login := [][]byte{spkiHash[:]}, keyFromHash(hashSPKI(i.SPKI))
@@ -95,10 +98,7 @@ func (k KeyReports) Of(i *lifecycle.Instance, sshHash []byte) (*KeyReport, error
 				if c == nil || c.Revocation == nil || !c.Revocation.Reason.IsCompromise() {
 					continue
 				}
-				report = &KeyReport{Serial: lifecycle.NewRawSerial(serial[:]), Reason: c.Revocation.Reason, Own: c.Instance == i.KID}
-				if report.Own {
-					return nil
-				}
+				report = &KeyReport{Serial: lifecycle.NewRawSerial(serial[:]), Reason: c.Revocation.Reason}
 			}
 		}
 		return nil
@@ -107,21 +107,6 @@ func (k KeyReports) Of(i *lifecycle.Instance, sshHash []byte) (*KeyReport, error
 		return nil, fmt.Errorf("read the certificates of key pair %s: %w", i.KID, err)
 	}
 	return report, nil
-}
-
-// ownCAReport returns the compromise of a certificate that a CA key has used, or nil.
-func (v *View) ownCAReport(kid string) (*KeyReport, error) {
-	ca := v.CACertByKID(kid)
-	if ca == nil {
-		return nil, nil
-	}
-	links, err := v.CALinks(ca)
-	for _, link := range links {
-		if r := link.Own().Revocation; link.Kind != LinkUnused && r != nil && r.Reason.IsCompromise() {
-			return &KeyReport{Serial: link.Own().ID.Serial, Reason: r.Reason, Own: true}, nil
-		}
-	}
-	return nil, err
 }
 
 // certifiersOfKeyPair returns the issuers that may have signed the code or timestamp certificate of i.

@@ -168,7 +168,7 @@ func TestParentCRLIsReapplied(t *testing.T) {
 	cert := parent.certify("one", 10)
 	lost.ok(cert)
 	before := lost.l.View().Position().Index
-	lost.ok(parent.crl("one", 1, lifecycle.CACompromise, 10))
+	lost.ok(parent.crl("one", 1, lifecycle.PrivilegeWithdrawn, 10))
 	reapply := new(command.ReapplyWithdrawals)
 	if err := lost.l.View().Withdrawals(before, func(_ uint64, w *lifecycle.Withdrawal) bool {
 		reapply.Records = append(reapply.Records, *w)
@@ -184,7 +184,7 @@ func TestParentCRLIsReapplied(t *testing.T) {
 	if g := restored.ok(reapply).Groups[0]; g.Code != state.OK || len(restored.l.View().ParentCRLs()) != 1 {
 		t.Errorf("reapply: %+v", g)
 	}
-	restored.wantCARevoked("one", lifecycle.CACompromise)
+	restored.wantCARevoked("one", lifecycle.PrivilegeWithdrawn)
 }
 
 func TestUnsignedParentCRLEndsNoHold(t *testing.T) {

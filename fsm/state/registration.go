@@ -34,6 +34,11 @@ func (x *tx) registrations(old, next *lifecycle.Principal) (all []lifecycle.Regi
 const maxRegistrationAncestors = 1000
 
 func (x *tx) registration(credential lifecycle.Source) lifecycle.Registration {
+	if with := x.proposerCredential(); with != nil { // its token may have been collected since
+		r := *with
+		r.Credential = credential
+		return r
+	}
 	r := lifecycle.Registration{Credential: credential, By: x.head.Actor, Source: x.callerSource(), Person: x.head.Person, PersonSub: x.head.PersonSub}
 	for range maxRegistrationAncestors {
 		s := cmp.Or(r.Root, r.Source)

@@ -15,7 +15,7 @@ import (
 //
 // A report does not take a key from a principal that already has it. Reports are unsigned and open to
 // team leads, so they could otherwise lock out every admin. Only a removal does that, and it has the
-// checks against a lockout.
+// checks against a lockout. The report of a login certificate has its own; see reportedlogin.go.
 
 func hashSPKI(spki []byte) string {
 	sum := sha256.Sum256(spki)
@@ -155,7 +155,8 @@ func (x *tx) checkTeamKeys(old *lifecycle.Principal, next *command.PrincipalReco
 	return Outcome{}
 }
 
-// isBlocked reports whether p was given the key after its report, which formats before 8 allowed.
+// isBlocked reports whether the key's certificate was reported, or p was given the key after its report,
+// which formats before 8 allowed.
 func (r rows) isBlocked(p *lifecycle.Principal, key publicKey) bool {
 	registeredAgain := slices.ContainsFunc(r.loginReports(key), func(report *lifecycle.RevokedSource) bool {
 		if report.Enforced {
@@ -164,7 +165,7 @@ func (r rows) isBlocked(p *lifecycle.Principal, key publicKey) bool {
 		holder := report.Source.Principal()
 		return holder == "" || holder == p.Name || p.Created.At > report.FirstReport()
 	})
-	if !registeredAgain {
+	if !registeredAgain && !hasBlockedCert(p, key) {
 		return false
 	}
 	// A recovery retains the key that signed it, because its replacement may be lost.
@@ -172,8 +173,15 @@ func (r rows) isBlocked(p *lifecycle.Principal, key publicKey) bool {
 	return recovery == nil || !recovery.Held || lifecycle.ClientCertSource(hashSPKI(recovery.SPKI)) != lifecycle.ClientCertSource(key.spkiHash)
 }
 
+// hasBlockedCert compares sources, because a caller's source has only a prefix of the key's hash.
+func hasBlockedCert(p *lifecycle.Principal, key publicKey) bool {
+	return key.spkiHash != "" && slices.ContainsFunc(p.BlockedCerts, func(hash string) bool {
+		return lifecycle.ClientCertSource(hash) == lifecycle.ClientCertSource(key.spkiHash)
+	})
+}
+
 // KeyBlocked reports whether a source is an SSH key or a client certificate of p that must be rejected,
-// because it was registered again after it was reported as compromised.
+// because it was reported as compromised.
 func (v *View) KeyBlocked(p *lifecycle.Principal, s lifecycle.Source) bool {
 	switch s.Kind() {
 	case lifecycle.FromClientCert:
@@ -216,14 +224,18 @@ func (x *tx) checkKeyNotBlocked(p *lifecycle.Principal, key sshsig.Key) Outcome 
 
 // withoutBlockedKeys returns p with only the keys that work, for the checks against a lockout.
 func (x *tx) withoutBlockedKeys(p *lifecycle.Principal) *lifecycle.Principal {
-	if !x.enforces(command.Format8) || x.recovering() { // its entries must not depend on Held, which isBlocked reads
+	if !x.enforces(command.Format8) {
 		return p
 	}
-	r, usable := rows{x.freeze()}, *p
-	usable.Certs = slices.DeleteFunc(slices.Clone(p.Certs), func(hash string) bool { return r.isBlocked(p, keyFromHash(hash)) })
+	blocked := rows{x.freeze()}.isBlocked
+	if x.recovering() { // its entries must not depend on Held, which isBlocked reads
+		blocked = hasBlockedCert
+	}
+	usable := *p
+	usable.Certs = slices.DeleteFunc(slices.Clone(p.Certs), func(hash string) bool { return blocked(p, keyFromHash(hash)) })
 	usable.SSHKeys = slices.DeleteFunc(slices.Clone(p.SSHKeys), func(line string) bool {
 		key, err := sshsig.ParseAuthorizedKey(line)
-		return err == nil && r.isBlocked(p, keyFromSSH(key))
+		return err == nil && blocked(p, keyFromSSH(key))
 	})
 	return &usable
 }
@@ -253,25 +265,29 @@ type ReportedKey struct {
 	Holder  lifecycle.Source // a principal or an identity provider
 	Key     lifecycle.Source
 	Blocked bool // nodes reject it
+
+	LastAdmin bool // its certificate was reported, but the admins would be locked out without it
 }
 
 // RegisteredReportedKeys returns the compromised keys that principals and identity providers still have.
 func (v *View) RegisteredReportedKeys() (found []ReportedKey) {
 	reported := v.reportedKeySet()
-	if len(reported) == 0 {
-		return nil
-	}
 	for _, p := range v.Principals() {
+		if len(reported) == 0 && len(p.ReportedCerts) == 0 {
+			continue
+		}
 		for _, key := range loginKeys(p) {
-			if p.RevokedAt == 0 && reported.has(key) {
-				found = append(found, ReportedKey{lifecycle.FromPrincipal.Of(p.Name), key.source, v.isBlocked(p, key)})
+			certificateReported := slices.Contains(p.ReportedCerts, key.spkiHash)
+			if p.RevokedAt == 0 && (reported.has(key) || certificateReported) {
+				blocked := v.isBlocked(p, key)
+				found = append(found, ReportedKey{Holder: lifecycle.FromPrincipal.Of(p.Name), Key: key.source, Blocked: blocked, LastAdmin: certificateReported && !blocked})
 			}
 		}
 	}
 	for _, p := range v.IDPs() {
 		for _, k := range p.PublicKeys() {
 			if key := keyFromHash(hashSPKI(k.SPKI)); reported.has(key) {
-				found = append(found, ReportedKey{lifecycle.FromIDP.Of(p.Name), key.source, v.ProviderKeyBlocked(p, k)})
+				found = append(found, ReportedKey{Holder: lifecycle.FromIDP.Of(p.Name), Key: key.source, Blocked: v.ProviderKeyBlocked(p, k)})
 			}
 		}
 	}

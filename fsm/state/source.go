@@ -108,6 +108,9 @@ func (v *View) CompromiseReads(s lifecycle.Source) (refs []command.RowRef) {
 // callerSource returns the credential to record in a row that the entry creates. A signing key counts
 // before a bearer token, because the token alone could not have caused the entry.
 func (x *tx) callerSource() lifecycle.Source {
+	if with := x.proposerCredential(); with != nil {
+		return with.Source
+	}
 	if x.Cluster().Format < command.Format6 || x.proposalID != "" { // the entry of a proposal is its last approver's
 		return ""
 	}
@@ -202,6 +205,9 @@ func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant, descri
 	}
 	for _, consumer := range (rows{before}).TestIdentitiesEndedBy(d) {
 		x.endTestIdentity(consumer, "a credential was reported as compromised")
+	}
+	for _, p := range (rows{before}).ProposalsEndedBy(d) {
+		x.endReportedProposal(p)
 	}
 	for _, s := range d.Sources {
 		x.markSourceCompromised(s, at)

@@ -92,7 +92,7 @@ func TestRefusedAfterTheSignature(t *testing.T) {
 		{"suspended", func(p *pki, _ *command.SignedItem) { p.ok(&command.SuspendVersion{Key: corp, Version: 1}) }, state.KeySuspended},
 		{"quarantined", func(p *pki, _ *command.SignedItem) { p.quarantine(0) }, state.InstanceNotHere},
 		{"requester revoked", func(p *pki, _ *command.SignedItem) { p.ok(&command.RevokePrincipal{Name: "web-01"}) }, state.Denied},
-		{"CA certificate revoked", func(p *pki, _ *command.SignedItem) { p.ok(revokeCert(lifecycle.CACompromise, p.caSerial(0))) }, state.NoCACertificate},
+		{"CA certificate revoked", func(p *pki, _ *command.SignedItem) { p.ok(revokeCert(lifecycle.PrivilegeWithdrawn, p.caSerial(0))) }, state.NoCACertificate},
 		{"profile changed", func(p *pki, _ *command.SignedItem) {
 			p.ok(&command.SetProfile{Name: "server", Terms: profileTerms()})
 		}, state.Conflict},

@@ -13,7 +13,7 @@ import (
 
 func init() {
 	declare(changing("issuer.import-crl", wire.PathImportCRL, "Upload revocations that an imported CA made outside the cluster", (*call).importCRL,
-		about[*command.ImportCRL]{progress: (*call).certsPublished, crls: (*crlTracker).importedCRL, crlsLater: true,
+		about[*command.ImportCRL]{progress: (*call).crlImported, preview: previewStopped[*command.ImportCRL], crls: (*crlTracker).importedCRL, crlsLater: true,
 			effects: func(p *planned, c *command.ImportCRL) {
 				p.say("the %d revocations of CRL %d would be added to %s", c.CRL.Entries, c.CRL.Number, c.Issuer)
 			}}))
@@ -86,4 +86,9 @@ func describeOrigin(w *wire.Issuer, v *state.View, is *lifecycle.Issuer) {
 		}
 		w.CrossCertificates = append(w.CrossCertificates, cross)
 	}
+}
+
+func (c *call) crlImported(op *wire.Operation, done applied) {
+	c.certsPublished(op, done)
+	c.reportStopped(op, done)
 }

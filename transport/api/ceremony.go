@@ -18,11 +18,11 @@ import (
 func init() {
 	declare(reading[wire.Ceremony]("ceremony.show", wire.PathCeremony, "List what depends on an offline root or an escrow key", (*call).showCeremony))
 	declare(changing("issuer.import-parent-crl", wire.PathImportParentCRL, "Import the CRL of the external CA above an issuer", (*call).importParentCRL,
-		effects(func(p *planned, c *command.ImportParentCRL) {
+		about[*command.ImportParentCRL]{progress: (*call).reportStopped, preview: previewStopped[*command.ImportParentCRL], effects: func(p *planned, c *command.ImportParentCRL) {
 			if crl, err := lifecycle.ReadCRL(c.CRL); err == nil {
 				p.say("every node would serve CRL %d of the parent of %s, and every CA among its %d entries would stop issuing", crl.Number, c.Issuer, len(crl.Entries))
 			}
-		})))
+		}}))
 }
 
 func (c *call) importParentCRL(req authority.Request, in *wire.ImportParentCRL) (any, error) {

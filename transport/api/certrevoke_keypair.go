@@ -1,9 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -13,8 +15,12 @@ import (
 
 // keyPairsRevokedBy returns the key pairs that a certificate revocation has revoked too. Its fence has
 // them for as long as the request is remembered.
-func keyPairsRevokedBy(v *state.View, o state.Outcome) (pairs []wire.RevokedKeyPair) {
-	fence := v.Fence(o.Index)
+func keyPairsRevokedBy(v *state.View, o state.Outcome) []wire.RevokedKeyPair {
+	return keyPairsIn(v.Fence(o.Index))
+}
+
+// keyPairsIn returns the key pairs that a fence is about. The fence may be nil.
+func keyPairsIn(fence *lifecycle.Fence) (pairs []wire.RevokedKeyPair) {
 	if fence == nil {
 		return nil
 	}
@@ -61,37 +67,89 @@ func addRevokedKeyPair(op *wire.Operation, v *state.View, pair wire.RevokedKeyPa
 	switch key := v.Key(lifecycle.KeyID(pair.Key)); {
 	case key.Active != 0 && key.Active != pair.Version:
 	case len(v.Holders(key.ID, key.Active)) == 0:
-		warning += "; to sign again: " + health.RevocationHint(v, key.ID, op.Reason)
+		warning += "; to sign again: " + health.RevocationHint(v, key.ID, cmp.Or(op.Reason, lifecycle.KeyCompromise))
 	default:
 		warning += "; other nodes keep signing with their own key pairs. To replace it: " + health.SuccessorHint(v, key.ID)
 	}
 	op.Warnings = append(op.Warnings, warning)
 }
 
-// previewKeyPairs adds the effects of key revoke to the plan of a certificate revocation.
-func (c *call) previewKeyPairs(op *wire.Operation, p *planned, body *command.RevokeCertificates) error {
-	if len(body.Keys) == 0 {
+// describeStopped lists the key pairs and the logins that a revocation of certificates stops. v is the
+// state after it, and fence is its fence or nil.
+func describeStopped(op *wire.Operation, v *state.View, fence *lifecycle.Fence) {
+	if fence == nil {
+		return
+	}
+	for _, pair := range keyPairsIn(fence) {
+		addRevokedKeyPair(op, v, pair)
+	}
+	effect := "can no longer"
+	if op.Plan {
+		effect = "would no longer be able to"
+	}
+	for _, f := range fence.Parts() {
+		if f.Cause != state.EventPrincipalChanged || slices.Contains(op.BlockedLogins, f.Subject) {
+			continue
+		}
+		op.BlockedLogins = append(op.BlockedLogins, f.Subject)
+		op.Warnings = append(op.Warnings, fmt.Sprintf("%s %s log in with the compromised key, or with the tokens that it got with that key; "+
+			"to give it a new one: chancery principal grant %[1]s --cert-of FILE", f.Subject, effect))
+	}
+}
+
+// reportStopped is describeStopped for a revocation that took effect.
+func (*call) reportStopped(op *wire.Operation, done applied) {
+	describeStopped(op, done.v, done.v.Fence(done.outcome.Index))
+}
+
+// previewStopped is describeStopped for a plan. It adds the effects that key revoke would show.
+func previewStopped[B command.Body](c *call, op *wire.Operation, p *planned, body B) error {
+	if p.fence == nil {
 		return nil
 	}
 	after, err := c.simulate(p.v, body)
 	if err != nil {
 		return err
 	}
-	for _, r := range body.Keys {
-		pair := wire.RevokedKeyPair{Key: string(r.Key), Version: r.Versions[0]}
-		if r.Node != "" {
-			pair.Node = nodeName(p.v, r.Node)
+	describeStopped(op, after, p.fence)
+	for _, revoke := range revocationsIn(after, p.fence) {
+		if !access.Decide(p.v.Principal(c.caller.Principal), access.KeyRead, revoke.Key).Allowed {
+			continue
 		}
-		addRevokedKeyPair(op, after, pair)
-		change := keyChange{before: p.v, after: after, key: r.Key, versions: r.Versions, node: r.Node, omitJWKS: p.v.Issuer(r.Key) != nil}
+		change := keyChange{before: p.v, after: after, key: revoke.Key, versions: revoke.Versions, node: revoke.Node, omitJWKS: p.v.Issuer(revoke.Key) != nil}
 		change.effects(p.say)
+		if op.BlastRadius == nil {
+			op.BlastRadius = c.blastRadius(p.v, p.v.Key(revoke.Key), revoke.Versions, revoke.Node, revoke.CompromisedSince)
+		}
 	}
-	first := body.Keys[0]
-	if len(body.Keys) > 1 {
-		first.Node = ""
+	if op.BlastRadius == nil && len(op.RevokedKeyPairs) > 0 {
+		op.BlastRadius = &wire.BlastRadius{Consumers: []wire.Dependent{}, Unknown: []string{"you may not read the revoked keys"}}
 	}
-	op.BlastRadius = c.blastRadius(p.v, p.v.Key(first.Key), first.Versions, first.Node, first.CompromisedSince)
 	return nil
+}
+
+// revocationsIn returns the command with which key revoke would have revoked each key pair in a fence.
+// v is the state after the fence's entry.
+func revocationsIn(v *state.View, fence *lifecycle.Fence) (revocations []command.Revoke) {
+	for _, pair := range keyPairsIn(fence) {
+		revoke := command.Revoke{Key: lifecycle.KeyID(pair.Key), Versions: []uint64{pair.Version}}
+		r := v.Version(revoke.Key, pair.Version).Revocation
+		for _, i := range v.Instances(revoke.Key, pair.Version) {
+			if pair.Node != "" && nodeName(v, i.Node) == pair.Node && i.Revocation != nil {
+				revoke.Node, r = i.Node, i.Revocation
+			}
+		}
+		if r != nil {
+			revoke.Reason, revoke.CompromisedSince = r.Reason, r.CompromisedSince
+			revocations = append(revocations, revoke)
+		}
+	}
+	return revocations
+}
+
+// previewKeyPairs is previewStopped for cert revoke.
+func (c *call) previewKeyPairs(op *wire.Operation, p *planned, body *command.RevokeCertificates) error {
+	return previewStopped(c, op, p, body)
 }
 
 // warnOfDistrust adds key revoke's warning about the certificates below each CA key that a change

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -65,6 +66,7 @@ func (a about[B]) register() {
 type planned struct {
 	v       *state.View // before the change
 	outcome state.Outcome
+	fence   *lifecycle.Fence // that the caller's dry run has opened, or nil
 	effects []string
 	redacts bool // the readers need not have the permission to make the change
 }

@@ -201,7 +201,7 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) (any, error)
 	if r.Fence != nil {
 		c.describePlannedFence(op, v, r.Fence)
 	}
-	p := &planned{v: v, outcome: r.Outcome}
+	p := &planned{v: v, outcome: r.Outcome, fence: r.Fence}
 	if r.Change != nil { // a transfer of leadership has no command
 		p.describe(r.Change)
 		if preview := descriptions[r.Change.Kind()].preview; preview != nil {

@@ -156,6 +156,9 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		d.TestIdentities = ended
 		op.Warnings = append(op.Warnings, fmt.Sprintf("the test identities of these consumers %s: %s; set them again with chancery consumer register NAME --again --probe-as NAME", fate, abbreviate(ended)))
 	}
+	if lost.compromised {
+		describeEndedProposals(op, lost, from)
+	}
 	// The revocation of a principal has its own count of certificates, which cannot be renewed.
 	if lost.compromised || lost.sources[0].Kind() != lifecycle.FromPrincipal {
 		c.describeDerivedCertificates(op, lost, from)
@@ -178,6 +181,21 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 	}
 	if lost.compromised && len(d.Tokens)+len(d.ACMEAccounts)+len(d.JoinTokens) > 0 {
 		op.Next = append(op.Next, "chancery log list")
+	}
+}
+
+func describeEndedProposals(op *wire.Operation, lost lostSources, from *state.Derived) {
+	for _, p := range lost.before.ProposalsEndedBy(from) {
+		if p.ID != op.Proposal { // which has made this report
+			op.Derived.Proposals = append(op.Derived.Proposals, p.ID)
+		}
+	}
+	fate := "are rejected"
+	if op.Plan {
+		fate = "would be rejected"
+	}
+	if ids := op.Derived.Proposals; len(ids) > 0 {
+		op.Warnings = append(op.Warnings, fmt.Sprintf("the proposals opened with %s %s: %s", lost.String(), fate, abbreviate(ids)))
 	}
 }
 

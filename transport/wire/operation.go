@@ -81,7 +81,8 @@ type Operation struct {
 	// parent has not signed its CA certificate yet.
 	AwaitsCertificate bool `json:"awaits_certificate,omitempty"`
 
-	RevokedKeyPairs []RevokedKeyPair `json:"revoked_key_pairs,omitempty"` // cert revoke
+	RevokedKeyPairs []RevokedKeyPair `json:"revoked_key_pairs,omitempty"` // cert revoke, or an imported CRL
+	BlockedLogins   []string         `json:"blocked_logins,omitempty"`    // likewise: the principals whose client certificate no longer logs in
 }
 
 // LiveCertificates counts a principal's certificates that are neither expired nor revoked.

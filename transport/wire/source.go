@@ -37,4 +37,6 @@ type Derived struct {
 
 	// TestIdentities lists the consumers whose test identity ends. It is set only for a compromise.
 	TestIdentities []string `json:"test_identities,omitempty"`
+	// Proposals lists the IDs of the open proposals that are rejected. It is set only for a compromise.
+	Proposals []string `json:"proposals,omitempty"`
 }

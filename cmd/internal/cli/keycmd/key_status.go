@@ -2,7 +2,6 @@ package keycmd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -23,10 +22,7 @@ func newCmdKeyStatus() *cmdutil.Command {
 			for any status other than "good".
 
 			If each node has its own key pair, a version is "revoked" once all of them are. If only some
-			are, the command warns. Check the key pair of a signature with --kid.
-
-			The status stays "good" if only a key's own certificate was revoked as compromised. If you are
-			logged in and may read the key, the command then warns and prints the key revoke command.`,
+			are, the command warns. Check the key pair of a signature with --kid.`,
 		Examples: []string{"chancery key status ci"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("kid", "look up the key by `KID`, its full key ID, instead of by name"),
@@ -58,7 +54,7 @@ func keyStatus(s *cmdutil.Session) error {
 	if err != nil {
 		return cmdutil.VerificationError(err)
 	}
-	warnings := append(revokedKeyPairWarnings(answer), reportedKeyPairWarnings(s, answer, kid)...)
+	warnings := revokedKeyPairWarnings(answer)
 	if err := s.Print(statusView(answer, cmp.Or(s.Arg(0), kid), warnings)); err != nil {
 		return err
 	}
@@ -78,51 +74,6 @@ func revokedKeyPairWarnings(a *client.Status) (warnings []string) {
 		}
 	}
 	return warnings
-}
-
-// reportLookupTimeout keeps an unreachable API from delaying a status for long.
-const reportLookupTimeout = 2 * time.Second
-
-// reportedKeyPairWarnings lists the key pairs of a good status whose own certificate was revoked as
-// compromised. The signed status does not have them, so this requires the permission to read the key.
-func reportedKeyPairWarnings(s *cmdutil.Session, a *client.Status, kid string) (warnings []string) {
-	loggedIn := s.Profile.TokenFile != "" || s.Profile.Cert != ""
-	if !a.Good() || !loggedIn {
-		return nil
-	}
-	reported, err := reportedKeyPairs(s, s.Arg(0), kid)
-	if code := wire.CodeOf(err); err != nil && code != wire.Denied && code != wire.Unauthenticated {
-		return []string{fmt.Sprintf("cannot check whether the key's own certificate was reported as compromised (%v): run chancery status", err)}
-	}
-	for _, pair := range reported {
-		if kid == "" || kid == pair.KID {
-			warnings = append(warnings, fmt.Sprintf("the certificate of key pair %s of version %d was revoked as compromised, but the key pair is not revoked: %s",
-				output.ShortID(pair.KID), pair.Version, pair.Hint))
-		}
-	}
-	return warnings
-}
-
-// reportedKeyPairs reads the reports about a key. Either name or kid is empty.
-func reportedKeyPairs(s *cmdutil.Session, name, kid string) ([]wire.ReportedKeyPair, error) {
-	c, err := s.Client()
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(s.Ctx, reportLookupTimeout)
-	defer cancel()
-	if name == "" {
-		keys, err := c.Keys(ctx, client.Query(wire.QueryKID, kid))
-		if err != nil || len(keys.Items) == 0 {
-			return nil, err
-		}
-		name = keys.Items[0].Name
-	}
-	k, err := c.Key(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	return k.Reported, nil
 }
 
 // verifiedStatus is the JSON output: the signed claims, the proof, and that this program has

@@ -153,7 +153,7 @@ func verifyJWT(s *cmdutil.Session) error {
 			return err
 		}
 		warnClaimTypes(s, r.Claims)
-		return verdict(s, r, nil) // a JWT key has no certificate
+		return verdict(s, r) // a JWT key has no certificate
 	}
 	set, err := readKeySet(s, s.String("jwks"))
 	if err != nil {

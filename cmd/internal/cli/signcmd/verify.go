@@ -231,11 +231,11 @@ func verifyOnline(s *cmdutil.Session, sig signature) error {
 				return err
 			}
 			if result.State != "" { // a version made the signature
-				return verdict(s, result, k.Reported)
+				return verdict(s, result)
 			}
 		}
 	}
-	return verdict(s, result, k.Reported)
+	return verdict(s, result)
 }
 
 // algorithmsFor returns the algorithms of a key's versions that could have created sig, or else the
@@ -296,26 +296,15 @@ func inputsOf(in io.Reader, algs []lifecycle.Algorithm, isDigest, isJWS bool) ([
 }
 
 // verdict prints the result. A signature that does not verify exits with code 5.
-func verdict(s *cmdutil.Session, r *wire.Verification, reported []wire.ReportedKeyPair) error {
+func verdict(s *cmdutil.Session, r *wire.Verification) error {
 	signedBy, err := confirm(s, r)
 	if err != nil {
 		return err
 	}
 	if r.Valid {
-		defer s.WarnAlways(reportWarnings(r, reported))
 		return showVerification(s, r, signedBy)
 	}
 	return errors.Join(showVerification(s, r, signedBy), cmdutil.CheckFailedf("not valid: %s", cmp.Or(string(r.Why), r.Status)))
-}
-
-// reportWarnings warns if the key pair that signed is among those whose own certificate was reported.
-func reportWarnings(r *wire.Verification, reported []wire.ReportedKeyPair) (warnings []string) {
-	for _, pair := range reported {
-		if pair.KID == string(r.KID) {
-			warnings = append(warnings, "the certificate of the key pair that signed was revoked as compromised, but the key pair is not revoked: "+pair.Hint)
-		}
-	}
-	return warnings
 }
 
 // confirm asks a public listener for the signed status of the kid, if one is known: unlike
