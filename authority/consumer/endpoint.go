@@ -23,6 +23,8 @@ type Endpoint struct {
 	AcceptsForgery   bool
 	Untestable       []string // revoked kids for which the agent has no test JWT left
 	Pending          bool     // the probe is still running, so only its acceptances count
+	Resumption       lifecycle.Resumption
+	WithoutSession   []ProbedSample // those in Result.Rejected that were not also offered in a session
 }
 
 func (e *Endpoint) isConclusive() bool {
@@ -46,14 +48,14 @@ func checkEndpoints(v *state.View, endpoints []Endpoint) error {
 	}
 	seen := map[string]bool{}
 	for _, e := range endpoints {
-		switch err := lifecycle.CheckProbeTarget(e.Target); {
+		switch err := cmp.Or(lifecycle.CheckProbeTarget(e.Target), e.Resumption.Check()); {
 		case err != nil:
 			return invalid("%v", err)
 		case seen[e.Target]:
 			return invalid("the probe reports the endpoint %q twice", e.Target)
 		case e.Result.hasEndpoints():
 			return invalid("the result of an endpoint cannot have endpoints")
-		case max(e.Result.longestList(), len(e.AcceptedControls), len(e.Untestable)) > lifecycle.MaxReportItems:
+		case max(e.Result.longestList(), len(e.AcceptedControls), len(e.Untestable), len(e.WithoutSession)) > lifecycle.MaxReportItems:
 			return invalid("a probe can report at most %d samples and controls", lifecycle.MaxReportItems)
 		}
 		seen[e.Target] = true
@@ -140,6 +142,16 @@ func (r *roundReader) endpointRound(e *Endpoint) (*state.EndpointRound, error) {
 	}
 	round.Target, round.AcceptsForgery, round.Pending = e.Target, e.AcceptsForgery, e.Pending
 	round.Untestable = filter(e.Untestable, func(kid string) bool { return r.view.VersionByKID(kid) != nil })
+	if r.view.Cluster().Format >= command.Format10 {
+		round.Resumption = e.Resumption
+	}
+	for _, sample := range e.WithoutSession {
+		serial, err := lifecycle.ParseSerial(sample.Serial)
+		if err != nil {
+			return nil, authority.Refuse(state.Invalid, "", "%v", err)
+		}
+		round.WithoutSession = append(round.WithoutSession, serial.String())
+	}
 	if e.Pending { // the service may have accepted these before it got the reported files
 		round.Accepted = slices.DeleteFunc(round.Accepted, func(causes state.SampleCauses) bool { return causes[0].Test })
 	}

@@ -124,7 +124,7 @@ func reportWeight(r *lifecycle.VerifierReport) int {
 		weight += probeWeight(r.Probe)
 	}
 	for _, e := range r.Endpoints {
-		weight += len(e.Target) + probeWeight(&e.Result) + sampleWeight*len(e.Valid) + 40
+		weight += len(e.Target) + probeWeight(&e.Result) + sampleWeight*len(e.Valid) + len(e.Resumption) + 42
 	}
 	return weight
 }

@@ -49,6 +49,9 @@ func (s *Service) WhyUntestable(ctx context.Context, v *state.View, r state.Revo
 			if hasSample && len(v.TestIdentity(name).PublicKey) == 0 {
 				continue
 			}
+			if why := v.WhyTestsHaveOtherURLs(r, name, s.now()); why != "" {
+				return why, nil
+			}
 			if why, err := rehearsal.WhyNoTest(v, v.TestSeries(m.Key, name, kid), r.CertIndex, s.now()); why != "" || err != nil {
 				return why, err
 			}

@@ -57,6 +57,9 @@ type revocationList struct {
 	untestable     obstacle // for every consumer
 	alsoForServers obstacle // see state.AlsoForServers
 
+	// urlGroups is set only if the list is classified. It is replaced, never modified.
+	urlGroups state.URLGroups
+
 	// recent has the newest entries, because a status cache makes a test of one say nothing about the others.
 	// The last one may have no serial number, and then stands for all older ones.
 	recent []listedCertificate
@@ -167,6 +170,10 @@ func (r *listReader) changesInLog() (tracked []lifecycle.Serial, untracked []lif
 	err := r.view.Leaves(r.list.logSize, func(_ uint64, l *state.Leaf, _ []byte) bool {
 		changesList := l.Kind == state.EventCertRevoked || l.Kind == state.EventCertReleased
 		if changesList && (l.KID == "" || l.KID == r.tally.KID) {
+			if l.Kind == state.EventCertReleased && len(r.list.urlGroups) > 0 {
+				complete = false // a certificate cannot be removed from its group
+				return false
+			}
 			tracked = append(tracked, l.Serials...)
 			untracked = append(untracked, l.Untracked...)
 			complete = complete || l.Index == r.tally.LastRealChange()
@@ -249,7 +256,7 @@ func (r *listReader) addTracked(serials []lifecycle.Serial) error {
 func (r *listReader) addCertificate(row *lifecycle.Certificate) (err error) {
 	var der []byte
 	until := row.NotAfter
-	if r.tally.Lasting || r.needsClassifying(until) {
+	if r.tally.Lasting || r.whyUntestable != nil {
 		if der, err = r.view.CertificateDER(row.Serial); err != nil {
 			return err
 		}
@@ -258,6 +265,9 @@ func (r *listReader) addCertificate(row *lifecycle.Certificate) (err error) {
 		until = neverExpires
 	}
 	r.add(lifecycle.NewRawSerial(row.Serial[:]), row.Revocation, until)
+	if r.whyUntestable != nil {
+		r.list.urlGroups = state.URLGroupsWith(r.list.urlGroups, der, row.IssuerKID, row.Revocation.ListedIndex())
+	}
 	if r.needsClassifying(until) {
 		r.classify(der, row.Serial.String(), until)
 	}

@@ -37,7 +37,7 @@ func RevokedCertificatesOf(v *state.View, entry state.Revoked, kids map[string]b
 		if n < 0 {
 			n = len(revoked)
 			revoked = append(revoked, state.Revoked{Key: ver.Key, At: entry.At, CertIndex: entry.CertIndex, Untestable: entry.Untestable,
-				Certificates: entry.Certificates})
+				Certificates: entry.Certificates, URLGroups: entry.URLGroups})
 		}
 		revoked[n].KIDs = append(revoked[n].KIDs, kid)
 	}
@@ -107,6 +107,23 @@ func (revoked Revocations) Machines(v *state.View) (machines []state.Verifier, r
 		}
 	}
 	return machines, required, lastAt
+}
+
+// WhyTestsHaveOtherURLs is state.View.WhyTestsHaveOtherURLs for the consumers of those machines that are not tested.
+func (revoked Revocations) WhyTestsHaveOtherURLs(v *state.View, machines []state.Verifier) string {
+	checked := map[*lifecycle.Consumer]bool{}
+	for _, m := range machines {
+		if m.State == lifecycle.VerifierTested || checked[m.Consumer] {
+			continue
+		}
+		checked[m.Consumer] = true
+		for _, r := range revoked {
+			if why := v.WhyTestsHaveOtherURLs(r, m.Consumer.Name, v.Clock()); why != "" {
+				return why
+			}
+		}
+	}
+	return ""
 }
 
 // TestProgress is how far the probes of the required consumers have tested a revocation.

@@ -281,11 +281,15 @@ func (a *Acceptance) machines(r state.Revoked) ([]state.Verifier, obstacle) {
 	if !slices.ContainsFunc(machines, func(m state.Verifier) bool { return m.State == lifecycle.VerifierTested }) {
 		return machines, obstacle{}
 	}
-	untestable := a.whyUntestable(r)
-	if untestable.why == "" {
+	untestable, groups := a.whyUntestable(r)
+	if untestable.why == "" && len(groups) == 0 {
 		return machines, obstacle{}
 	}
 	r.Untestable = untestable.why
+	for _, g := range groups {
+		g.Index = min(g.Index, r.CertIndex) // the list can be newer than r, which can also be about one CA certificate
+		r.URLGroups = append(r.URLGroups, g)
+	}
 	return a.cluster.View.ActiveVerifiers(r, a.cluster.Now), untestable
 }
 
@@ -304,26 +308,26 @@ func (a *Acceptance) add(m state.Verifier, found Trust) {
 }
 
 // whyUntestable may parse every certificate on a list, so it is called only for a machine that would
-// otherwise be tested.
-func (a *Acceptance) whyUntestable(r state.Revoked) obstacle {
+// otherwise be tested. It also returns their revocation URLs.
+func (a *Acceptance) whyUntestable(r state.Revoked) (obstacle, state.URLGroups) {
 	if r.CertIndex == 0 {
-		return obstacle{}
+		return obstacle{}, nil
 	}
 	unread := obstacle{why: "the revoked certificates were not read, so a probe may be unable to test them"}
 	if a.WhyUntestable == nil {
-		return unread
+		return unread, nil
 	}
 	list, err := a.cluster.Lists.read(a.cluster, r.KIDs[0], a.WhyUntestable)
 	if err != nil {
-		return unread
+		return unread, nil
 	}
 	switch {
 	case a.cluster.Now <= list.untestable.until:
-		return list.untestable
+		return list.untestable, list.urlGroups
 	case a.cluster.Now <= list.alsoForServers.until:
-		return list.alsoForServers
+		return list.alsoForServers, list.urlGroups
 	}
-	return obstacle{}
+	return obstacle{}, list.urlGroups
 }
 
 // Uncounted returns a warning for each kind of verifier whose state is missing from the results so far.

@@ -50,12 +50,15 @@ type search struct {
 	parsed map[lifecycle.Serial]*candidate     // nil if unusable
 	extra  int                                 // later pages that were read
 	err    error
+
+	isPartial bool // a query has more results than were read
 }
 
 type candidate struct {
 	Sample
 	row  *lifecycle.Certificate
 	cert *Certificate
+	urls lifecycle.RevocationURLs
 }
 
 func newSearch(v *state.View, key *lifecycle.Key, subjectKeys [][]byte, now lifecycle.Instant) *search {
@@ -146,7 +149,44 @@ func (s *search) run() (set *Set, complete bool, err error) {
 		complete = complete && found
 	}
 	set.sortAndLimit(maxSamples)
+	if len(s.subjectKeys) == 0 {
+		s.addOtherClients(set)
+	}
 	return set, complete, s.err
+}
+
+// addOtherClients adds a control for each of some further names, because a service may admit only a few of
+// the CA's clients. sshd penalizes failed logins, so an SSH CA gets only HasOtherClients.
+func (s *search) addOtherClients(set *Set) {
+	for _, ca := range s.cas {
+		if !ca.trusted {
+			continue
+		}
+		var offered []*candidate
+		for _, control := range set.Controls {
+			if control.KID == ca.kid {
+				offered = append(offered, s.parsed[control.Serial])
+			}
+		}
+		limit := len(offered) + maxCandidates
+		for c := range s.unrevoked(ca, nil) {
+			if slices.ContainsFunc(offered, c.isSameClient) {
+				continue
+			}
+			if c.row.SSH() || len(offered) == limit || len(set.OtherControls) == maxSamples {
+				set.HasOtherClients = true
+				break
+			}
+			offered = append(offered, c)
+			set.OtherControls = append(set.OtherControls, c.Sample)
+		}
+	}
+	set.HasOtherClients = set.HasOtherClients || s.isPartial || len(s.pages) == maxQueries
+}
+
+// isSameClient reports whether a service that admits one of the certificates also admits the other.
+func (c *candidate) isSameClient(other *candidate) bool {
+	return c.cert.SameNames(other.cert) && slices.Equal(c.row.Logins, other.row.Logins)
 }
 
 // addNewest adds the newest valid certificates of each subject key as controls. A person may revoke one
@@ -224,7 +264,10 @@ func (s *search) revokedAfterSSHCA(ca *caKey) iter.Seq[*candidate] {
 // For SSH, the control has the sample's logins, so one pair is enough.
 func (s *search) pairs(ca *caKey, candidates iter.Seq[*candidate]) (pairs []pair) {
 	for sample := range candidates {
-		if slices.ContainsFunc(pairs, func(p pair) bool { return p.sample.cert.Controls(sample.cert) && p.sample.cert.SameNames(sample.cert) }) {
+		standsForSample := func(p pair) bool {
+			return p.sample.cert.Controls(sample.cert) && p.sample.cert.SameNames(sample.cert) && p.sample.urls == sample.urls
+		}
+		if slices.ContainsFunc(pairs, standsForSample) {
 			continue
 		}
 		p := pair{sample, s.control(ca, sample)}
@@ -396,6 +439,7 @@ func (s *search) page(q state.CertQuery, follow bool) []*lifecycle.Certificate {
 		page, s.err = s.view.FindCertificates(q)
 		if !follow || len(page.Certificates) > 0 || page.Next == "" || s.err != nil || s.extra == maxExtraPages {
 			s.pages[id] = page.Certificates
+			s.isPartial = s.isPartial || page.Next != ""
 			return page.Certificates
 		}
 		q.Cursor = page.Next
@@ -421,6 +465,7 @@ func (s *search) parse(ca *caKey, row *lifecycle.Certificate) *candidate {
 		raw, s.err = s.view.CertificateDER(row.Serial)
 		if cert, err := ParseCertificate(raw); err == nil {
 			c = &candidate{row: row, cert: cert, Sample: Sample{KID: ca.kid, Serial: row.Serial, Certificate: raw, Chain: ca.chain, revokedAt: ca.revokedAt}}
+			c.urls = lifecycle.RevocationURLsOf(raw)
 			if row.Revocation != nil {
 				c.listed, c.revokedAt = true, row.Revocation.At
 			}

@@ -32,6 +32,10 @@ type Set struct {
 	Samples   []Sample // the latest revocation first
 	Controls  []Sample
 	Withdrawn []Sample // see WithWithdrawn
+
+	// These are set only in the result of Select. See wire.Samples.
+	OtherControls   []Sample
+	HasOtherClients bool
 }
 
 // Sample is a stored signature or a certificate.

@@ -10,32 +10,47 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// WhyEntryUntestable returns a value for state.Revoked.Untestable that covers all certificates
-// that a request revoked with a log entry.
-func WhyEntryUntestable(v *state.View, index uint64, requestID string) (why string) {
-	var serials []lifecycle.Serial
-	err := v.EachLeafOf(index, func(l *state.Leaf) {
-		if l.Kind != state.EventCertRevoked || l.RequestID != requestID {
-			return
-		}
-		serials = append(serials, l.Serials...)
-		if len(l.Untracked) > 0 {
-			why = WhyUntestable(nil)
-		}
-	})
-	if err != nil || len(serials) == 0 { // the events may be archived
-		return WhyUntestable(nil)
-	}
-	for _, serial := range serials {
-		if why == "" || why == state.AlsoForServers { // any other reason concerns more consumers
-			why = cmp.Or(WhyCertificateUntestable(v, serial.String()), why)
-		}
-	}
-	return why
+// Testability is what a probe can show about some revoked certificates. It has the values for the fields of
+// state.Revoked with the same names.
+type Testability struct {
+	Untestable string
+	URLGroups  state.URLGroups
 }
 
-// WhyCertificateUntestable is WhyUntestable for a serial number, or an X.509 or SSH certificate as text.
-func WhyCertificateUntestable(v *state.View, text string) string {
+// TestabilityOfEntry covers all certificates that a request revoked with a log entry.
+func TestabilityOfEntry(v *state.View, index uint64, requestID string) (t Testability) {
+	unknown := Testability{Untestable: WhyUntestable(nil)}
+	var serials []lifecycle.Serial
+	hasUntracked := false
+	err := v.EachLeafOf(index, func(l *state.Leaf) {
+		if l.Kind == state.EventCertRevoked && l.RequestID == requestID {
+			serials = append(serials, l.Serials...)
+			hasUntracked = hasUntracked || len(l.Untracked) > 0
+		}
+	})
+	if err != nil || hasUntracked || len(serials) == 0 { // the events may be archived
+		return unknown
+	}
+	rows, err := v.CertificatesOf(serials)
+	if err != nil {
+		return unknown
+	}
+	for n, row := range rows {
+		raw, _ := v.CertificateDER(serials[n]) // a certificate that cannot be read counts as untestable
+		t.Untestable = cmp.Or(WhyUntestable(raw), t.Untestable)
+		if t.Untestable != "" && t.Untestable != state.AlsoForServers { // any other reason concerns every consumer
+			break
+		}
+		if row != nil && row.Revocation != nil {
+			t.URLGroups = state.URLGroupsWith(t.URLGroups, raw, row.IssuerKID, row.Revocation.ListedIndex())
+		}
+	}
+	return t
+}
+
+// TestabilityOfCertificate covers one certificate. text is its serial number, or an X.509 or SSH certificate.
+// own is its revocation, or nil if only a CA above it is revoked.
+func TestabilityOfCertificate(v *state.View, text string, own *state.Revoked) Testability {
 	var raw []byte
 	if serial, err := lifecycle.ParseSerial(text); err == nil {
 		raw, _ = v.CertificateDER(serial) // a certificate that cannot be read counts as untestable
@@ -44,5 +59,9 @@ func WhyCertificateUntestable(v *state.View, text string) string {
 	} else if key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(text)); err == nil {
 		raw = key.Marshal()
 	}
-	return WhyUntestable(raw)
+	t := Testability{Untestable: WhyUntestable(raw)}
+	if own != nil {
+		t.URLGroups = state.URLGroupsWith(nil, raw, own.KIDs[0], own.CertIndex)
+	}
+	return t
 }

@@ -35,7 +35,7 @@ type ProfileTerms struct {
 	CommonName      string       `cbor:"7,keyasint,omitempty" json:"common_name,omitempty" toml:"common_name,omitempty"`       // "none" (default), "first" DNS name, or "request"
 	Names           []NameRule   `cbor:"8,keyasint,omitempty" json:"names,omitempty" toml:"names,omitempty"`                   // the first rule that matches the requester is used
 	NamesOptional   bool         `cbor:"9,keyasint,omitempty" json:"names_optional,omitempty" toml:"names_optional,omitempty"` // a certificate may have no subject alternative name
-	NoRevocation    bool         `cbor:"10,keyasint,omitempty" json:"no_revocation,omitempty" toml:"no_revocation,omitempty"`  // noRevAvail for every lifetime; certificates of 24 h or less always have it
+	NoRevocation    bool         `cbor:"10,keyasint,omitempty" json:"no_revocation,omitempty" toml:"no_revocation,omitempty"`  // noRevAvail instead of CRL and OCSP URLs
 	OCSPNoCheck     bool         `cbor:"11,keyasint,omitempty" json:"ocsp_no_check,omitempty" toml:"ocsp_no_check,omitempty"`  // RFC 6960 section 4.2.2.2.1
 	Store           *bool        `cbor:"12,keyasint,omitempty" json:"store,omitempty" toml:"store,omitempty"`                  // nil = true; from Format 5 on
 

@@ -86,6 +86,31 @@ type ProbedEndpoint struct {
 	// Untestable lists the revoked kids for which the last conclusive round needed a test JWT, and had none.
 	// It shares the limit of Valid, which only a CA uses.
 	Untestable []string `cbor:"9,keyasint,omitempty" json:",omitempty"`
+
+	// Resumption is from the last round that was conclusive or resumed a revoked session. From Format 10 on.
+	Resumption Resumption `cbor:"10,keyasint,omitempty" json:",omitempty"`
+}
+
+// Resumption is what a probe has observed about the TLS sessions of revoked certificates.
+type Resumption string
+
+// Values of Resumption.
+const (
+	ResumptionUntested Resumption = ""         // the probe does not log in over TLS by itself, or its agent is older
+	ResumptionRefused  Resumption = "refused"  // the service admitted no revoked certificate through a session
+	ResumptionAccepted Resumption = "accepted" // it rejected one on new connections, but resumed its session
+	// ResumptionUndecided means that the service resumes sessions, and that the probe had no recent session
+	// of a revoked certificate. The rejection of that certificate does not count.
+	ResumptionUndecided Resumption = "undecided"
+)
+
+// Check fails for an unknown value.
+func (r Resumption) Check() error {
+	switch r {
+	case ResumptionUntested, ResumptionRefused, ResumptionAccepted, ResumptionUndecided:
+		return nil
+	}
+	return fmt.Errorf("unknown result %q for the resumption of sessions", short(string(r)))
 }
 
 // IsRemoved reports whether the agent no longer probes the endpoint.
@@ -137,7 +162,8 @@ type ProbedSample struct {
 	// CoversBefore is the certificate's UnusedBefore. The rejection of an X.509 certificate stands for the
 	// revocations before that entry. It is 0 if the service was never seen to accept the certificate.
 	CoversBefore uint64 `cbor:"7,keyasint,omitempty" json:",omitempty"`
-	// MissingSince is the first round that did not repeat the rejection of a certificate; 0 = the last one did.
+	// MissingSince is the time from which the rejection of a certificate no longer counts, because the probe
+	// has not repeated it; 0 = the last round did. After an inconclusive round, it can be in the future.
 	MissingSince Instant `cbor:"8,keyasint,omitempty" json:",omitempty"`
 }
 
@@ -166,7 +192,7 @@ func (r *VerifierReport) checkEndpoints() error {
 	}
 	limit, seen := MaxEndpointItems(len(r.Endpoints)), map[string]bool{}
 	for _, e := range r.Endpoints {
-		if err := cmp.Or(CheckProbeTarget(e.Target), e.Result.check(limit), checkItemCount(len(e.Valid)+len(e.Untestable), limit), checkSerials(e.Valid)); err != nil {
+		if err := cmp.Or(CheckProbeTarget(e.Target), e.Result.check(limit), checkItemCount(len(e.Valid)+len(e.Untestable), limit), checkSerials(e.Valid), e.Resumption.Check()); err != nil {
 			return err
 		}
 		if seen[e.Target] {

@@ -31,7 +31,7 @@ func (v *View) MergeEndpoints(key lifecycle.KeyID, previous lifecycle.VerifierRe
 	if len(previous.Endpoints) == 0 && previous.Probe != nil {
 		previous.Probe = new(v.standingResult(*previous.Probe))
 	}
-	endpoints := verifier.EndpointMerge{Purpose: v.Key(key).Purpose, Index: v.Position().Index, Now: now}.Merge(previous, rounds)
+	endpoints := verifier.EndpointMerge{Purpose: v.Key(key).Purpose, Index: v.Position().Index, Now: now, URLsOf: v.cachedURLReader()}.Merge(previous, rounds)
 	return endpoints, verifier.Summarize(endpoints)
 }
 
@@ -44,7 +44,7 @@ func (r rows) verifiesOnlyClients(consumer string) bool {
 type EndpointState struct {
 	Target   string
 	State    lifecycle.VerifierState
-	Detail   string            // why it is not tested
+	Detail   string            // why it is not tested, or what its test has omitted
 	TestedAt lifecycle.Instant // 0 unless it is tested
 }
 

@@ -19,6 +19,10 @@ type Revoked struct {
 	// tested only by a rejection that stands for every revocation up to CertIndex.
 	Certificates []RevokedCertificate
 
+	// URLGroups has the revocation URLs of the X.509 certificates in question. A caller that may show a
+	// machine as tested for certificates must set it.
+	URLGroups URLGroups
+
 	// Untestable is why no probe can show that a verifier rejects it. Machines are then loaded at best.
 	Untestable string
 

@@ -24,7 +24,7 @@ type Verifier struct {
 	Machines int             // 1, unless Instance is empty
 	State    lifecycle.VerifierState
 	At       lifecycle.Instant // of its last report
-	Detail   string            // why it is not tested
+	Detail   string            // why it is not tested, or what its test has omitted
 	TestedAt lifecycle.Instant // of the oldest rejection on which the state tested rests; 0 if unknown
 
 	Unrepeated    bool // it was tested, but its probe no longer has a certificate to repeat that
@@ -192,9 +192,10 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 	if t == nil {
 		return nil
 	}
-	stands := v.cachedRejectionStands()
+	stands, urlsOf := v.cachedRejectionStands(), v.cachedURLReader()
 	for n, k := range t.kids {
 		t.kids[n].Stands = stands
+		t.kids[n].URLGroups, t.kids[n].URLsOf = revoked.URLGroups, urlsOf
 		if k.CertifiedAt != 0 { // a CA key, from format 8 on
 			t.kids[n].NewPathAt = v.cachedNewestPathAt(k.KID, now)
 		}
@@ -407,8 +408,8 @@ func (t *trustCheck) machine(c *lifecycle.Consumer, row *lifecycle.Confirmation,
 	case verifier.Deleted:
 		m.State, m.Detail = lifecycle.VerifierExcused, "it is ephemeral, and its report has expired"
 	}
-	if r.LacksTestToken && m.State != lifecycle.VerifierExcused {
-		m.Untestable = verifier.NoTestToken
+	if m.State != lifecycle.VerifierExcused {
+		m.Untestable = r.Untestable
 	}
 	return m, presence
 }

@@ -210,7 +210,8 @@ func (c *call) probeOf(key lifecycle.KeyID, in *wire.ProbeReport) *consumer.Prob
 	}
 	for _, e := range in.Endpoints {
 		p.Endpoints = append(p.Endpoints, consumer.Endpoint{Target: e.Target, Result: *c.probeOf(key, &e.Result),
-			AcceptedControls: samples(e.AcceptedControls), AcceptsForgery: e.AcceptsForgery, Untestable: resolve(e.Untestable), Pending: e.Pending})
+			AcceptedControls: samples(e.AcceptedControls), AcceptsForgery: e.AcceptsForgery, Untestable: resolve(e.Untestable), Pending: e.Pending,
+			Resumption: e.Resumption, WithoutSession: samples(e.WithoutSession)})
 	}
 	return p
 }

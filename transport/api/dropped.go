@@ -30,11 +30,12 @@ func (t *crlTracker) revokedCertificates(v *state.View) (revoked health.Revocati
 	if t.kids == nil {
 		t.kids = t.call.changedKIDs(v, t.outcome, t.requestID)
 	}
-	if t.untestable == nil {
-		t.untestable = new(sample.WhyEntryUntestable(v, t.outcome.Index, t.requestID))
+	if t.testability == nil {
+		t.testability = new(sample.TestabilityOfEntry(v, t.outcome.Index, t.requestID))
 		t.revoked = health.CertificatesRevokedBy(v, t.outcome.Index, t.requestID)
 	}
-	revoked, known = health.RevokedCertificatesOf(v, state.Revoked{At: t.at, CertIndex: t.outcome.Index, Certificates: t.revoked, Untestable: *t.untestable}, t.kids)
+	entry := state.Revoked{At: t.at, CertIndex: t.outcome.Index, Certificates: t.revoked, Untestable: t.testability.Untestable, URLGroups: t.testability.URLGroups}
+	revoked, known = health.RevokedCertificatesOf(v, entry, t.kids)
 	pairs := keyPairsRevokedBy(v, t.outcome)
 	onlyKeyPairs := len(pairs) > 0 && t.kids != nil && len(t.kids) == 0
 	return withKeyPairs(v, revoked, t.outcome, pairs), known || onlyKeyPairs
@@ -100,6 +101,9 @@ func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked health.
 	}
 	if len(machines) > 0 {
 		op.Verifiers = verifierCounts(machines)
+	}
+	if why := revoked.WhyTestsHaveOtherURLs(v, machines); why != "" {
+		op.Warnings = append(op.Warnings, "no test certificate can stand for this revocation: "+why)
 	}
 	if level := c.query.Get(wire.QueryWait); level != wire.AllConfirmed && level != wire.Tested {
 		return lastAt, required

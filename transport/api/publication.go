@@ -9,6 +9,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/requesttime"
@@ -190,9 +191,9 @@ type crlTracker struct {
 	at        lifecycle.Instant // when it was committed; only set to describe it
 	kids      map[string]bool   // see changedKIDs; nil until they are needed
 
-	untestable *string // see sample.WhyEntryUntestable; nil until it is needed
+	testability *sample.Testability // nil until it is needed
 
-	revoked []state.RevokedCertificate // set with untestable
+	revoked []state.RevokedCertificate // set with testability
 }
 
 func (t *crlTracker) progress(v *state.View) publication {

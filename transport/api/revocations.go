@@ -50,8 +50,13 @@ func (c *call) listRevocations() (any, error) {
 		if found, serial, err = c.certificateRevocations(c.query.Get(wire.QueryCertificate)); err != nil {
 			return nil, err
 		}
+		var own *state.Revoked
+		if serial != "" && len(found) > 0 {
+			own = &found[0].Revoked
+		}
+		testability := sample.TestabilityOfCertificate(c.snap.View, c.query.Get(wire.QueryCertificate), own)
 		for n := range found {
-			found[n].Untestable = sample.WhyCertificateUntestable(c.snap.View, c.query.Get(wire.QueryCertificate))
+			found[n].Untestable, found[n].URLGroups = testability.Untestable, testability.URLGroups
 		}
 	default:
 		c.snap.EachKey("", func(k *lifecycle.Key) bool {

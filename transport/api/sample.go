@@ -44,7 +44,7 @@ func (c *call) samples() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	machines := c.askingMachines(con, id)
+	machines, selected := c.askingMachines(con, id), set
 	if set, err = set.WithAccepted(v, key, machines, subjectKeys, c.now()); err != nil {
 		return nil, err
 	}
@@ -63,6 +63,7 @@ func (c *call) samples() (any, error) {
 	}
 	return wire.Samples{Key: string(id), Purpose: key.Purpose, Digest: set.Digest(), Samples: wireSamples(v, set.Samples), Controls: wireSamples(v, set.Controls),
 		TestIdentity: testIdentity, Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: extended && v.Cluster().Format >= command.Format9,
+		TakesResumption: extended && v.Cluster().Format >= command.Format10, OtherControls: wireSamples(v, selected.OtherControls), HasOtherClients: selected.HasOtherClients,
 		Paused: whyPaused(key)}, nil
 }
 

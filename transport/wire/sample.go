@@ -21,6 +21,12 @@ type Samples struct {
 	Samples  []Sample `json:"samples"`  // a verifier must reject these; the latest revocation first
 	Controls []Sample `json:"controls"` // a verifier should accept these
 
+	// OtherControls has valid X.509 certificates with further names, for a service that admits none in Controls.
+	OtherControls []Sample `json:"other_controls,omitempty"`
+	// HasOtherClients means that the CA may have clients whose names are in neither list. A service that
+	// refuses every control may then be working correctly.
+	HasOtherClients bool `json:"has_other_clients,omitempty"`
+
 	// Extended means that the request had QueryInstance, and that all nodes accept ProbeReport.Details.
 	Extended bool `json:"extended,omitempty"`
 	// Withdrawn has samples of keys that a rotation has unpublished, if Extended is set. They are not revoked.
@@ -28,6 +34,8 @@ type Samples struct {
 
 	// ByEndpoint means that Extended is set, and that all nodes accept ProbeReport.Endpoints.
 	ByEndpoint bool `json:"by_endpoint,omitempty"`
+	// TakesResumption means that ByEndpoint is set, and that all nodes accept EndpointReport.Resumption.
+	TakesResumption bool `json:"takes_resumption,omitempty"`
 	// TestIdentity is the name under which the consumer's probe logs in, if it has one.
 	TestIdentity string `json:"test_identity,omitempty"`
 	// Paused is why no probe may run now, such as that the key has no active version.

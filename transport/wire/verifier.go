@@ -52,6 +52,12 @@ type EndpointReport struct {
 	AcceptsForgery bool `json:"accepts_forgery,omitempty"`
 	// Untestable are revoked kids that only a test JWT could decide, and of which no accepted one is left.
 	Untestable []string `json:"untestable,omitempty"`
+	// Resumption is how the service treats the TLS sessions of revoked certificates. An agent sends it only if
+	// Samples.TakesResumption was set. A certificate whose session was resumed is also in Result.Accepted.
+	Resumption lifecycle.Resumption `json:"resumption,omitempty"`
+	// WithoutSession are the samples in Result.Rejected that the probe could not also offer in a recent session,
+	// although the service resumes sessions. Their rejection only ends acceptances. It also needs TakesResumption.
+	WithoutSession []SampleID `json:"without_session,omitempty"`
 
 	// Pending means that the probe of the reported files is still running, or is paused. Result then has at
 	// most Inconclusive and Accepted. Earlier results stand, and the probe has not failed.

@@ -29,7 +29,15 @@ type PKI struct {
 	Root   *CA
 	Corp   []*CA // by node
 
+	OCSPURL string // for the next certificates of Issue, IssueClient and IssueTest; may be empty
+
 	t testing.TB
+}
+
+func (p *PKI) addOCSPURL(template *x509.Certificate) {
+	if p.OCSPURL != "" {
+		template.OCSPServer = []string{p.OCSPURL}
+	}
 }
 
 // Names of its issuers.
@@ -150,7 +158,7 @@ func (s *stored) Sign(_ io.Reader, digest []byte, _ crypto.SignerOpts) ([]byte, 
 // Issue makes a certificate by corp's instance on a node, and records it.
 func (p *PKI) Issue(node int, host string) *Leaf {
 	p.t.Helper()
-	l := p.Corp[node].Issue(p.t, host, nil)
+	l := p.Corp[node].Issue(p.t, host, p.addOCSPURL)
 	p.record(p.Corp[node], CorpName, p.Nodes[node], l.Cert, "server")
 	return l
 }
@@ -158,7 +166,10 @@ func (p *PKI) Issue(node int, host string) *Leaf {
 // IssueClient is Issue for a certificate that cannot authenticate a server.
 func (p *PKI) IssueClient(node int, host string) *Leaf {
 	p.t.Helper()
-	l := p.Corp[node].Issue(p.t, host, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} })
+	l := p.Corp[node].Issue(p.t, host, func(c *x509.Certificate) {
+		c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+		p.addOCSPURL(c)
+	})
 	p.record(p.Corp[node], CorpName, p.Nodes[node], l.Cert, "client")
 	return l
 }

@@ -20,6 +20,7 @@ func (p *PKI) IssueTest(node int, consumer, name string, use lifecycle.TestUse) 
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Minute), ca.Cert.NotAfter
 	template.KeyUsage = x509.KeyUsageDigitalSignature
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	p.addOCSPURL(template)
 	cert := create(p.t, template, ca.Cert, Key(p.t), ca.Key)
 
 	profileHash, tbsHash, spkiHash := sha256.Sum256(nil), sha256.Sum256(cert.RawTBSCertificate), sha256.Sum256(cert.RawSubjectPublicKeyInfo)

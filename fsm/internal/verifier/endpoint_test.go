@@ -75,7 +75,7 @@ func alone(rounds ...EndpointRound) (h history) {
 
 func (h history) applyTo(m *row, purpose lifecycle.Purpose) *row {
 	for n, rounds := range h {
-		m.Report.Endpoints = EndpointMerge{Purpose: purpose, Index: uint64(100 + n), Now: now}.Merge(*m.Report, rounds)
+		m.Report.Endpoints = EndpointMerge{Purpose: purpose, Index: uint64(100 + n), Now: now, URLsOf: urlsOf}.Merge(*m.Report, rounds)
 		m.Report.Probe = Summarize(m.Report.Endpoints)
 	}
 	return m
@@ -201,7 +201,7 @@ func TestStateOfEndpoints(t *testing.T) {
 }
 
 func TestATestExpiresWithoutItsCertificate(t *testing.T) {
-	const late = now + lifecycle.Instant(unrepeatedLifetime)
+	const late = now + lifecycle.Instant(outageGrace)
 	cert, expired := certificates(lifecycle.ForCertificate, "same"), certificates(lifecycle.ForCertificate, "same")
 	expired.Certificates[0].NotAfter = now - 1
 	passed := []EndpointRound{admitting(fresh), rejecting(fresh)}
@@ -214,13 +214,17 @@ func TestATestExpiresWithoutItsCertificate(t *testing.T) {
 		unrepeated bool
 	}{
 		"repeated":             {cert, then(rejecting(fresh)), late, lifecycle.VerifierTested, false},
-		"just missing":         {cert, then(rejecting()), late - 1, lifecycle.VerifierTested, true},
-		"missing for two days": {cert, then(rejecting()), late, lifecycle.VerifierLoaded, true},
+		"just missing":         {cert, then(rejecting()), now, lifecycle.VerifierLoaded, true},
+		"missing, then down":   {cert, then(rejecting(), failing), now, lifecycle.VerifierLoaded, true},
+		"down, then missing":   {cert, then(failing, rejecting()), now, lifecycle.VerifierLoaded, true},
 		"nothing to offer":     {cert, then(EndpointRound{}), late, lifecycle.VerifierLoaded, true},
 		"only earlier ones":    {cert, then(rejecting(earlier)), late, lifecycle.VerifierLoaded, true},
 		"back again":           {cert, then(rejecting(), rejecting(fresh)), late, lifecycle.VerifierTested, false},
 		"another later one":    {cert, then(rejecting(old)), late, lifecycle.VerifierTested, false},
-		"inconclusive":         {cert, then(failing), late, lifecycle.VerifierTested, false},
+		"a short outage":       {cert, then(failing), late - 1, lifecycle.VerifierTested, false},
+		"a long outage":        {cert, then(failing), late, lifecycle.VerifierLoaded, true},
+		"after an outage":      {cert, then(failing, rejecting(fresh)), late, lifecycle.VerifierTested, false},
+		"a test ends it":       {cert, then(failing, early12), late, lifecycle.VerifierTested, false},
 		"the next test begins": {cert, then(early12), late, lifecycle.VerifierTested, false},
 		"the leak has expired": {expired, then(rejecting()), late, lifecycle.VerifierTested, false},
 		"a revoked key":        {cert, alone(rejecting(ofKey), rejecting()), late, lifecycle.VerifierTested, false},

@@ -14,6 +14,9 @@ const (
 	// maxRejectedPerKey limits the rejected certificates of a CA key that an endpoint's record keeps.
 	maxRejectedPerKey = 16
 
+	// outageGrace is how long the rejection of a certificate still counts while the probe is inconclusive.
+	outageGrace = lifecycle.Hour
+
 	// earlierProbes is the target of acceptances whose own target is unknown, or does not fit into the record.
 	earlierProbes = "(earlier probes)"
 )
@@ -29,6 +32,7 @@ type EndpointRound struct {
 	Undecided []string                 // the CA keys whose test certificates it accepted just after their revocation
 
 	Untestable []string // see lifecycle.ProbedEndpoint
+	Resumption lifecycle.Resumption
 }
 
 // An EndpointMerge turns the rounds of one report into the records of the machine's endpoints.
@@ -36,6 +40,7 @@ type EndpointMerge struct {
 	Purpose lifecycle.Purpose
 	Index   uint64 // the last log entry
 	Now     lifecycle.Instant
+	URLsOf  URLReader
 }
 
 // coversDespiteCache is Covers for a service that may cache the status of each certificate, as with OCSP.
@@ -80,17 +85,22 @@ func (m EndpointMerge) Merge(previous lifecycle.VerifierReport, rounds []Endpoin
 		} else {
 			counted = m.update(&record, round)
 		}
+		if round.Resumption == lifecycle.ResumptionAccepted || (counted != nil && counted.isConclusive()) {
+			record.Resumption = round.Resumption
+		}
 		endpoints = append(endpoints, record)
 		finished = append(finished, counted)
 	}
 	for _, old := range records {
 		removed := lifecycle.ProbedEndpoint{Target: old.Target, AddedIndex: old.AddedIndex, RemovedIndex: cmp.Or(old.RemovedIndex, m.Index)}
 		removed.WasAlone = old.WasAlone || (hadOne && !old.IsRemoved())
+		removed.Resumption = old.Resumption
 		removed.Result.Accepted = new(Round).acceptances(old.Result.Accepted, m.Now)
 		var successors []*Round
 		for n, round := range finished {
 			mayBeSame := removed.WasAlone || serviceOf(endpoints[n].Target) == serviceOf(old.Target)
-			if mayBeSame && endpoints[n].AddedIndex >= removed.RemovedIndex {
+			missesSessions := old.Resumption == lifecycle.ResumptionAccepted && endpoints[n].Resumption == lifecycle.ResumptionUntested
+			if mayBeSame && !missesSessions && endpoints[n].AddedIndex >= removed.RemovedIndex {
 				successors = append(successors, round)
 			}
 		}
@@ -143,6 +153,7 @@ func (m EndpointMerge) addAcceptances(e *lifecycle.ProbedEndpoint, observed Endp
 func (m EndpointMerge) update(e *lifecycle.ProbedEndpoint, observed EndpointRound) *Round {
 	round := observed.Round
 	round.mayCacheStatuses = m.Purpose == lifecycle.ForCertificate
+	round.urlsOf = m.URLsOf
 	if observed.AcceptsForgery {
 		round.Inconclusive = cmp.Or(round.Inconclusive, "the service accepts a forgery")
 		e.Result.Rejected, e.Valid, observed.Valid = nil, nil, nil
@@ -150,6 +161,8 @@ func (m EndpointMerge) update(e *lifecycle.ProbedEndpoint, observed EndpointRoun
 	undecided := slices.Concat(observed.Undecided, round.applyAcceptances(e))
 	if round.Inconclusive == "" {
 		e.Result.Rejected = markMissing(e.Result.Rejected, undecided, m.Now)
+	} else {
+		e.Result.Rejected = markMissing(e.Result.Rejected, nil, m.Now.Add(outageGrace))
 	}
 	result := cmp.Or(Merge(e.Result, &round, m.Now), new(lifecycle.ProbeResult))
 	if !round.isConclusive() {
@@ -198,12 +211,17 @@ func (r *Round) applyAcceptances(e *lifecycle.ProbedEndpoint) (undecided []strin
 // IgnoreTestRejections is for an agent that does not report which certificates its service had accepted.
 func (r *Round) IgnoreTestRejections() { r.applyAcceptances(new(lifecycle.ProbedEndpoint)) }
 
-// markMissing marks the earlier rejections of certificates. Merge replaces those that the round repeats.
-func markMissing(rejected []lifecycle.ProbedSample, undecided []string, now lifecycle.Instant) []lifecycle.ProbedSample {
+// markMissing makes the earlier rejections of certificates stop counting at a time, if not earlier. Merge
+// replaces those that the round repeats. It spares the CA keys whose next test is undecided.
+func markMissing(rejected []lifecycle.ProbedSample, undecided []string, at lifecycle.Instant) []lifecycle.ProbedSample {
 	rejected = slices.Clone(rejected)
 	for n, s := range rejected {
-		if !isOfKey(s) && !slices.Contains(undecided, s.KID) {
-			rejected[n].MissingSince = cmp.Or(s.MissingSince, now)
+		switch {
+		case isOfKey(s) || !isRepeated(s, at):
+		case slices.Contains(undecided, s.KID):
+			rejected[n].MissingSince = 0 // an outage has ended in time
+		default:
+			rejected[n].MissingSince = at
 		}
 	}
 	return rejected

@@ -6,22 +6,20 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// unrepeatedLifetime is how long a machine stays tested for a certificate after its probe has lost the last
-// certificate with which it could repeat the test. It outlasts one missed daily test.
-const unrepeatedLifetime = 2 * lifecycle.Day
-
 // shortTestTokenLifetime is what remains of a test JWT before its renewal, if the key's max_ttl is five minutes.
 const shortTestTokenLifetime = 3 * lifecycle.Minute
 
-// NoTestToken explains Result.LacksTestToken.
-const NoTestToken = "the service's 401s all look alike, and no unexpired test JWT that it had accepted is left for a revoked key pair; " +
+// noTestToken is a value of Result.Untestable.
+const noTestToken = "the service's 401s all look alike, and no unexpired test JWT that it had accepted is left for a revoked key pair; " +
 	"errors that distinguish an expired token from a bad signature would allow the test, and a longer max_ttl leaves more time for the next"
 
 // LessSafe combines the results for two endpoints or key pairs of one machine. It prefers a if they have the
-// same state, unless only b is final.
+// same state, unless only b is final or has a detail.
 func LessSafe(a, b Result) Result {
 	least := a
-	if !b.State.AtLeast(a.State) || (b.State == a.State && b.LacksTestToken && !a.LacksTestToken) {
+	onlyBIsFinal := b.Untestable != "" && a.Untestable == ""
+	onlyBHasDetail := b.Detail != "" && a.Detail == ""
+	if !b.State.AtLeast(a.State) || (b.State == a.State && (onlyBIsFinal || onlyBHasDetail)) {
 		least = b
 	}
 	least.TestedAt = min(a.TestedAt, b.TestedAt)
@@ -68,6 +66,8 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 		return result
 	case accepted && r.mayLackTestToken(e, now):
 		return trusts(r.acceptanceText() + "; if it is fixed, but its 401s all look alike and the test JWT has expired, no probe can show that: " + retire)
+	case accepted && e.Resumption == lifecycle.ResumptionAccepted:
+		return trusts(r.acceptanceText() + ", because it resumes revoked sessions: disable session resumption, as in docs/guides/verifiers.md#configure-your-server")
 	case accepted:
 		return trusts(r.acceptanceText())
 	case files.State == lifecycle.VerifierTrusts && (hasFiles || !isProven):
@@ -75,9 +75,12 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 	case e.AcceptsForgery:
 		return silent("the running service accepted a forgery, so it may accept anything")
 	case isProven && proof.State == lifecycle.VerifierTested:
-		return r.ifTestable(proof, row.Consumer)
+		return r.ifSameURLs(r.ifTestable(r.testedAt(proof.TestedAt, e.Resumption), row.Consumer), probe.Rejected, now)
 	case len(probe.Accepted) > 0:
 		return silent("the running service accepted another revoked key or certificate")
+	case isProven && e.Resumption == lifecycle.ResumptionUndecided:
+		proof.Detail = whyUnproven(e)
+		return proof
 	case isProven:
 		return proof
 	case probe.Inconclusive != "" && !hasFiles:
@@ -100,8 +103,8 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 
 // withoutTestToken completes a result whose detail ends with what cannot be tested.
 func withoutTestToken(r Result) Result {
-	r.Detail += " cannot be tested any more: " + NoTestToken
-	r.LacksTestToken = true
+	r.Detail += " cannot be tested any more: " + noTestToken
+	r.Untestable = noTestToken
 	return r
 }
 
@@ -122,6 +125,9 @@ func (r *Revocation) acceptanceText() string {
 func whyUnproven(e *lifecycle.ProbedEndpoint) string {
 	if !e.HasControl {
 		return "its probe has not finished, or has no valid key or certificate to compare with"
+	}
+	if e.Resumption == lifecycle.ResumptionUndecided {
+		return "the service resumes sessions, and its probe has no recent session of a revoked certificate: keep the agent running until the next test, or disable session resumption"
 	}
 	return "its probe has not tested this revocation yet, so the service may still accept it"
 }
@@ -162,6 +168,11 @@ func (r *Revocation) proofOf(rejected []lifecycle.ProbedSample, now lifecycle.In
 	return proof, true
 }
 
+// isRepeated reports whether a rejection still counts, because the probe keeps repeating it.
+func isRepeated(s lifecycle.ProbedSample, now lifecycle.Instant) bool {
+	return s.MissingSince == 0 || now < s.MissingSince
+}
+
 // lastExpiry returns 0 if there is no certificate, or an expiry is unknown.
 func lastExpiry(certificates []Certificate) (last lifecycle.Instant) {
 	for _, c := range certificates {
@@ -184,7 +195,7 @@ func (r *Revocation) proofFor(c Certificate, rejected []lifecycle.ProbedSample, 
 			continue
 		}
 		found = true
-		repeated = repeated || s.MissingSince == 0
+		repeated = repeated || isRepeated(s, now)
 		missingSince = max(missingSince, s.MissingSince)
 		if r.Purpose != lifecycle.ForCertificate || coversDespiteCache(s, revoked) {
 			tested = true
@@ -200,10 +211,8 @@ func (r *Revocation) proofFor(c Certificate, rejected []lifecycle.ProbedSample, 
 		proof.NeverAccepted = true
 	case repeated || hasExpired:
 		proof = Result{State: lifecycle.VerifierTested, TestedAt: testedAt}
-	case now < missingSince.Add(unrepeatedLifetime):
-		proof = Result{State: lifecycle.VerifierTested, TestedAt: testedAt, Unrepeated: true}
 	default:
-		proof = loaded("since " + missingSince.String() + ", its probe has had no revoked certificate with which to repeat the test")
+		proof = loaded("since " + missingSince.String() + ", its probe has been unable to repeat the test")
 		proof.Unrepeated = true
 	}
 	return proof, found

@@ -27,17 +27,22 @@ type Round struct {
 	Rejected []Causes // only a revocation explains these
 	Refused  []Causes // the service may have another reason, such as the certificate's names
 
+	// WithoutSession has the serial numbers of the rejected certificates whose holders may still resume a
+	// session. Their rejection ends acceptances, but is not recorded.
+	WithoutSession []string
+
 	RefusedKeys                          []string
 	WithdrawnAccepted, WithdrawnRejected []string
 
 	// mayCacheStatuses selects coversDespiteCache instead of Covers. Only EndpointMerge sets it.
 	mayCacheStatuses bool
+	urlsOf           URLReader // must be set with mayCacheStatuses
 }
 
 // covers reports whether the rejection of a sample stands for the revocation of another.
 func (r *Round) covers(rejected, other lifecycle.ProbedSample) bool {
 	if r.mayCacheStatuses {
-		return coversDespiteCache(rejected, other)
+		return coversDespiteCache(rejected, other) && (isOfKey(rejected) || r.urlsOf.haveSameURLs(rejected, other))
 	}
 	return Covers(rejected, other)
 }
@@ -136,7 +141,7 @@ func (r *Round) acceptances(previous []lifecycle.ProbedSample, now lifecycle.Ins
 // sample once its certificates have expired.
 func (r *Round) rejections(previous []lifecycle.ProbedSample) (kept []lifecycle.ProbedSample) {
 	for _, causes := range r.Rejected {
-		if r.isConclusive() && r.proves(causes) {
+		if r.isConclusive() && r.proves(causes) && !slices.Contains(r.WithoutSession, causes[0].Serial) {
 			nearest := causes[0]
 			nearest.NotAfter = 0
 			kept = append(kept, nearest)

@@ -3,6 +3,8 @@
 // A machine is tested only if its service was seen to reject a sample of that revocation, of a later one
 // on the same list, or of the key that signed the certificate, and the sample is still revoked.
 //
+// Another certificate stands for a revoked one only if they have the same revocation URLs; see URLGroup.
+//
 // A report with endpoints has its own rules, from format 9 on. Each endpoint must be tested, results outlast
 // an inconclusive round, and a later X.509 revocation counts only as coversDespiteCache describes.
 //
@@ -36,6 +38,9 @@ type Revocation struct {
 	// Stands reports whether the revocation for which a sample was rejected is still in force.
 	Stands func(lifecycle.ProbedSample) bool
 
+	URLGroups URLGroups // of the revoked X.509 certificates; if it is empty, no URLs are compared
+	URLsOf    URLReader // must be set if there are URLGroups
+
 	// These fields matter only for reports with endpoints.
 	Certificates []Certificate              // that are revoked; if it is empty, they are unknown
 	ClientsOnly  func(consumer string) bool // must be set if Untestable is AlsoForServers
@@ -55,20 +60,29 @@ const AlsoForServers = "the certificate is not only for clients, and a probe doe
 // A Result is the state of a machine.
 type Result struct {
 	State    lifecycle.VerifierState
-	Detail   string            // why it is not tested
+	Detail   string            // why it is not tested, or what its test has omitted
 	TestedAt lifecycle.Instant // 0 unless it is tested and the time is on record
 
 	// Unrepeated means that the service was tested, but that its probe no longer has a certificate to repeat that.
 	Unrepeated bool
 	// NeverAccepted means that the service rejected a later revocation on the list, which does not count.
 	NeverAccepted bool
-	// LacksTestToken means that the machine cannot become tested, for the reason NoTestToken.
-	LacksTestToken bool
+	// Untestable is why the machine's probe cannot make it tested; "" if it may yet.
+	Untestable string
 }
 
 func trusts(why string) Result { return Result{State: lifecycle.VerifierTrusts, Detail: why} }
 func silent(why string) Result { return Result{State: lifecycle.VerifierSilent, Detail: why} }
 func loaded(why string) Result { return Result{State: lifecycle.VerifierLoaded, Detail: why} }
+
+// testedAt returns the result for a service that has passed its test.
+func (r *Revocation) testedAt(at lifecycle.Instant, resumption lifecycle.Resumption) Result {
+	result := Result{State: lifecycle.VerifierTested, TestedAt: at}
+	if r.Purpose == lifecycle.ForCertificate && resumption == lifecycle.ResumptionUntested {
+		result.Detail = "session resumption was not tested, because that needs an https probe"
+	}
+	return result
+}
 
 // StateOf combines a machine's probe and files. If they disagree, the less safe one counts.
 func (r *Revocation) StateOf(row *lifecycle.Confirmation, now lifecycle.Instant) Result {
@@ -93,7 +107,7 @@ func (r *Revocation) StateOf(row *lifecycle.Confirmation, now lifecycle.Instant)
 	case rejection >= 0 && r.Untestable != "":
 		return loaded(r.Untestable)
 	case rejection >= 0:
-		return Result{State: lifecycle.VerifierTested, TestedAt: probe.Rejected[rejection].At}
+		return r.ifSameURLs(r.testedAt(probe.Rejected[rejection].At, lifecycle.ResumptionUntested), probe.Rejected, now)
 	case len(probe.Accepted) > 0:
 		return silent("the running service accepted a sample of another revocation")
 	}

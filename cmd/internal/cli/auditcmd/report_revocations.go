@@ -1,7 +1,6 @@
 package auditcmd
 
 import (
-	"cmp"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -149,8 +148,8 @@ func verifierTable(items []wire.KeyRevocation, terminal bool) output.View {
 			v.AddRow(r.Key, r.Key, versionsText(&r), "-", "-", "unknown", "-", "no verifier is registered", "-", "-")
 		}
 		for _, m := range r.Verifiers {
-			if m.Detail == "" && m.TestedAt != 0 {
-				m.Detail = testText(m)
+			if m.State == lifecycle.VerifierTested && m.TestedAt != 0 {
+				m.Detail = withOmission(testText(m), machineOmission(m))
 			}
 			listsEndpoints := terminal && len(m.EndpointList()) > 1
 			if listsEndpoints && repeatsEndpoint(m) {
@@ -160,7 +159,10 @@ func verifierTable(items []wire.KeyRevocation, terminal bool) output.View {
 				endpointsText(m.EndpointList()))
 			if listsEndpoints {
 				for _, e := range m.EndpointList() {
-					detail := e.Target + ": " + cmp.Or(e.Detail, "passed its test at "+output.Time(e.TestedAt))
+					detail := e.Target + ": " + e.Detail
+					if e.State == lifecycle.VerifierTested {
+						detail = withOmission(e.Target+": passed its test at "+output.Time(e.TestedAt), e.Detail)
+					}
 					v.Rows = append(v.Rows, []string{"", "", "", "endpoint", string(e.State), "", detail, output.Time(e.TestedAt), ""})
 				}
 			}
@@ -175,6 +177,22 @@ func verifierTable(items []wire.KeyRevocation, terminal bool) output.View {
 // repeatsEndpoint reports whether a machine's detail is that of one of its endpoints.
 func repeatsEndpoint(m wire.Verifier) bool {
 	return slices.ContainsFunc(m.EndpointList(), func(e wire.VerifierEndpoint) bool { return m.Detail == e.Target+": "+e.Detail })
+}
+
+// withOmission adds what a test has omitted, if anything, to its description.
+func withOmission(test, omission string) string {
+	if omission == "" {
+		return test
+	}
+	return test + "; " + omission
+}
+
+// machineOmission returns the detail of a tested machine, without the name of its only endpoint.
+func machineOmission(m wire.Verifier) string {
+	if endpoints := m.EndpointList(); len(endpoints) == 1 {
+		return endpoints[0].Detail
+	}
+	return m.Detail
 }
 
 // testText describes a machine that is tested.
