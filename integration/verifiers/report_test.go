@@ -23,6 +23,7 @@ type service struct {
 	reload func() error // nil if the server needs none
 
 	sessionLifetime time.Duration // for which the guide allows resumption
+	resumesSessions bool          // and its probe logs in
 }
 
 func signal(p *os.Process, sig syscall.Signal) func() error {
@@ -72,7 +73,7 @@ var services = map[string]func(t *testing.T, f *fixture, port int) service{
 	},
 	"java": func(t *testing.T, f *fixture, port int) service {
 		f.startJava(t, port)
-		return service{login: httpGet("/"), probe: f.loginProbe(port), sessionLifetime: time.Second}
+		return service{login: httpGet("/"), probe: f.loginProbe(port), sessionLifetime: time.Second, resumesSessions: true}
 	},
 	"go": func(t *testing.T, f *fixture, port int) service {
 		f.startGo(t, port)
@@ -84,7 +85,7 @@ var services = map[string]func(t *testing.T, f *fixture, port int) service{
 	},
 	"node": func(t *testing.T, f *fixture, port int) service {
 		f.startNode(t, port)
-		return service{login: httpGet("/"), probe: f.loginProbe(port)}
+		return service{login: httpGet("/"), probe: f.loginProbe(port), resumesSessions: true}
 	},
 }
 
@@ -101,6 +102,9 @@ func TestReportAgreesWithServers(t *testing.T) {
 			s := start(t, f, port)
 			thief, bystander := f.newHolder(t, "keys/leaked", port, s.login), f.newHolder(t, "keys/control", port, s.login)
 			thief.awaitAccepted(t)
+			if s.resumesSessions { // the probe needs a session from before the revocation
+				eventually(t, func() error { return f.runAgent(t, name, s.probe...) })
+			}
 			c.until("cert", "revoke", f.file("keys/leaked.pem"), "--reason", "keyCompromise")
 
 			if s.reload != nil {

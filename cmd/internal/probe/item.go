@@ -34,6 +34,9 @@ type item struct {
 	chain    []*x509.Certificate
 	notAfter time.Time // of the first certificate in the chain to expire
 	login    string    // for SSH
+
+	hasSessions     bool // this round has stored its TLS sessions
+	sessionsRefused bool // see storedSessions.Refused
 }
 
 func (it *item) String() string {

@@ -65,10 +65,11 @@ func (r *round) chooseLoginProtocol(ctx context.Context) (protocol, error) {
 		r.samples = slices.DeleteFunc(r.samples, keys.lacks)
 		r.controls = slices.DeleteFunc(r.controls, keys.lacks)
 	}
-	r.logsIn = true
+	r.logsIn, r.otherControls = true, nil
 	if r.url == nil {
 		return r.commandLogins(keys), nil
 	}
+	r.sessionLogin = r.sessionLogins(roots, keys)
 	return r.logins(roots, keys), nil
 }
 

@@ -3,6 +3,7 @@
 // A round offers each sample, which the verifier must reject, and then each control, which it should
 // accept. A verifier can reject a sample for many reasons, so a rejection counts only if it repeats on
 // new connections, and the verifier accepts a control that differs in nothing else that matters.
+// A probe that logs in over TLS also offers the sessions from before the revocation.
 // Anything unexpected makes the round inconclusive. JWTs are paced, so that the verifier keeps serving its users.
 //
 // Threat model: the service and the node that supplies the samples may both be faulty. A Prober connects
@@ -26,6 +27,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -51,6 +53,9 @@ type Config struct {
 	// sample or control, and if not, whether it gives a revocation as the reason. For a JWT key, Test
 	// marks an unexpired token of the test identity.
 	Simulate func(wire.Sample) (accepts, saysRevoked bool)
+	// SimulateSession makes a simulated probe log in. It gets the ticket of a session to resume, or nil, and
+	// returns a new ticket, or nil. It needs Simulate and Dial.
+	SimulateSession func(cert wire.Sample, offered []byte) (admits, resumes bool, ticket []byte)
 	// Dial replaces the network in model tests. With Simulate, it only decides whether the service is reachable.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -71,7 +76,10 @@ type Prober struct {
 	exposedKIDs  map[string]bool    // whose test token the service has accepted after the revocation
 	refusals     map[string]refusal // by kid
 
-	tokens *TokenStore
+	tokens   *TokenStore
+	sessions *SessionStore
+	resumes  bool                // see ResumesSessions
+	admitted *sample.Certificate // the last control that the service accepted; may be nil
 
 	warnLogin sync.Once
 }
@@ -92,6 +100,7 @@ func New(ctx context.Context, c Config) (*Prober, error) {
 		}
 	}
 	NewTokenStore(p)
+	NewSessionStore(p)
 	if c.KeyDir == "" {
 		return p, nil
 	}
@@ -153,6 +162,7 @@ const (
 	accepted                 // it passed the check of the key or certificate
 	failed                   // a login has failed, for any reason
 	rejected                 // like a forgery, or with an alert that can also be about the certificate's names
+	unknownCA                // with an alert about the certificate's CA or its revocation list
 	untrusted                // after the handshake, exactly like a self-signed certificate
 	revoked                  // the verifier has reported a revocation
 )
@@ -174,6 +184,9 @@ func (r *round) chooseProtocol(ctx context.Context) (protocol, error) {
 	var use string
 	switch {
 	case p.config.Simulate != nil:
+		if p.config.SimulateSession != nil {
+			r.sessionLogin = p.simulatedLogin
+		}
 		return p.simulation, nil
 	case purpose.HasSamples() && scheme == "" && !withKeys:
 		return compareSignatures(p.runCommand), nil

@@ -29,7 +29,8 @@ func (p *Prober) Probe(ctx context.Context, s *wire.Samples, hooks Hooks) wire.E
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r := &round{Prober: p, hooks: hooks, purpose: s.Purpose, identity: s.TestIdentity, extended: s.Extended, verdicts: map[*item]verdict{}, acceptedTokens: map[string]bool{}}
+	r := &round{Prober: p, hooks: hooks, purpose: s.Purpose, identity: s.TestIdentity, extended: s.Extended, verdicts: map[*item]verdict{}, acceptedTokens: map[string]bool{},
+		takesResumption: s.TakesResumption, hasOtherClients: s.HasOtherClients}
 	if err := r.prepare(ctx, s); err != nil {
 		return wire.EndpointReport{Target: p.Target(), Result: wire.ProbeReport{Inconclusive: printable(err.Error())}}
 	}
@@ -42,6 +43,9 @@ func (p *Prober) Probe(ctx context.Context, s *wire.Samples, hooks Hooks) wire.E
 	if err != nil {
 		r.fail(err)
 	}
+	p.resumes = r.sawResumption
+	p.sessions.evict(p.Target(), slices.Concat(r.samples, r.controls))
+	p.sessions.flush()
 	if s.Extended && !r.stopped {
 		r.offerWithdrawn(ctx, s.Withdrawn)
 	}
@@ -74,6 +78,15 @@ type round struct {
 	logsIn            bool // it presents certificates with their private keys
 	samples, controls []*item
 
+	otherControls   []*item // see wire.Samples; one that the service accepts is added to controls
+	hasOtherClients bool
+
+	sessionLogin    sessionLogin    // nil unless the probe can resume sessions
+	takesResumption bool            // see wire.Samples
+	sawResumption   bool            // the service has resumed a session, of a control or a sample
+	resumedRevoked  bool            // it has resumed that of a sample
+	withoutSession  []wire.SampleID // see wire.EndpointReport
+
 	verdicts         map[*item]verdict
 	checkedControls  bool            // see checkControls
 	stopped          bool            // after an error, which more JWTs could make worse, or if they would show nothing
@@ -91,12 +104,13 @@ type round struct {
 func (r *round) fail(err error) {
 	r.report = wire.ProbeReport{Accepted: r.report.Accepted, Inconclusive: printable(err.Error())}
 	r.details = wire.ProbeDetails{WithdrawnAccepted: r.details.WithdrawnAccepted}
-	r.untestable = nil
+	r.untestable, r.withoutSession = nil, nil
 }
 
 // result returns what the round has shown. The round only appends to its lists, so they can be shared.
 func (r *round) result() wire.EndpointReport {
-	e := wire.EndpointReport{Target: r.Target(), Result: r.report, AcceptedControls: r.acceptedControls, AcceptsForgery: r.acceptsForgery, Untestable: r.untestable}
+	e := wire.EndpointReport{Target: r.Target(), Result: r.report, AcceptedControls: r.acceptedControls, AcceptsForgery: r.acceptsForgery, Untestable: r.untestable,
+		Resumption: r.resumption(), WithoutSession: r.withoutSession}
 	if r.extended {
 		e.Result.Details = new(r.details)
 	}
@@ -106,7 +120,8 @@ func (r *round) result() wire.EndpointReport {
 // reportAcceptances passes on what the service has accepted, which need not wait for the end of a slow round.
 func (r *round) reportAcceptances() {
 	if r.hooks.Progress != nil {
-		r.hooks.Progress(wire.EndpointReport{Target: r.Target(), Pending: true, Result: wire.ProbeReport{Accepted: r.report.Accepted}, AcceptedControls: r.acceptedControls})
+		r.hooks.Progress(wire.EndpointReport{Target: r.Target(), Pending: true, Result: wire.ProbeReport{Accepted: r.report.Accepted}, AcceptedControls: r.acceptedControls,
+			Resumption: r.resumption()})
 	}
 }
 
@@ -117,7 +132,10 @@ func (r *round) prepare(ctx context.Context, s *wire.Samples) (err error) {
 	if r.controls, err = verifyAll(s.Purpose, s.Controls); err != nil {
 		return err
 	}
-	for _, control := range r.controls {
+	if r.otherControls, err = verifyAll(s.Purpose, s.OtherControls); err != nil {
+		return err
+	}
+	for _, control := range slices.Concat(r.controls, r.otherControls) {
 		control.isControl = true
 	}
 	if r.start, err = r.chooseProtocol(ctx); err != nil {
@@ -148,10 +166,26 @@ func (r *round) run(ctx context.Context) error {
 	switch {
 	case len(r.controls) == 0 && !r.logsIn: // not the service's fault
 		r.config.Log.Warn("no rejection can be tested, because the cluster has no control: the key needs an active version, and a CA a valid client or login certificate")
+	case len(r.report.Controls) == 0 && r.mayAdmitOtherClients():
+		r.config.Log.Warn("no rejection can be tested, because the service admits none of the clients that the cluster has offered: give the consumer a test identity with chancery consumer register --probe-as")
 	case len(r.report.Controls) == 0:
 		return r.noControl()
 	}
 	return nil
+}
+
+// mayAdmitOtherClients reports whether a working service could have refused every control, because they all
+// belong to the clients of other services.
+func (r *round) mayAdmitOtherClients() bool {
+	if !r.hasOtherClients || r.logsIn {
+		return false
+	}
+	return !slices.ContainsFunc(slices.Concat(r.controls, r.otherControls), func(c *item) bool {
+		outcome := r.verdicts[c].outcome
+		mayBeForNames := outcome == rejected || outcome == failed
+		wasAdmitted := r.admitted != nil && r.admitted.Controls(c.cert) && r.admitted.SameNames(c.cert)
+		return c.Test || wasAdmitted || !mayBeForNames
+	})
 }
 
 // offerTestControls comes first, because the cluster waits at most a minute for their acceptance before it
@@ -165,6 +199,7 @@ func (r *round) offerTestControls(ctx context.Context) error {
 			return err
 		}
 		if r.verdicts[control].isAcceptance() {
+			r.sessions.flush()
 			r.reportAcceptances()
 		}
 	}
@@ -184,6 +219,9 @@ func (r *round) runBatch(ctx context.Context, b batch) error {
 		if err := r.offerSamples(ctx, b.samples, b.repeats); err != nil {
 			return err
 		}
+	}
+	if err := r.resumeSessions(ctx, b.samples); err != nil {
+		return err
 	}
 	if err := r.offerControls(ctx); err != nil || len(r.report.Controls) == 0 {
 		return err
@@ -238,6 +276,9 @@ func (r *round) offerSamples(ctx context.Context, samples []*item, n func(*item)
 		if v.isAcceptance() {
 			r.report.Accepted = append(r.report.Accepted, sample.SampleID)
 			r.reportAcceptances()
+			if err := r.storeSessions(ctx, sample); err != nil {
+				return err
+			}
 		} else if err := r.checkControls(ctx); err != nil {
 			return err
 		}
@@ -290,7 +331,14 @@ func (r *round) offerControl(ctx context.Context, control *item, n int) error {
 		return err
 	}
 	r.verdicts[control] = v
-	if v.isAcceptance() && control.cert != nil && !slices.Contains(r.acceptedControls, control.SampleID) {
+	if !v.isAcceptance() || control.cert == nil {
+		return nil
+	}
+	r.admitted = control.cert
+	if err := r.storeSessions(ctx, control); err != nil { // the cluster may revoke it once it is reported
+		return err
+	}
+	if !slices.Contains(r.acceptedControls, control.SampleID) {
 		r.acceptedControls = append(r.acceptedControls, control.SampleID)
 	}
 	return nil
@@ -314,9 +362,29 @@ func (r *round) offerControls(ctx context.Context) error {
 			r.report.Controls = append(r.report.Controls, control.KID)
 		}
 	}
+	if err := r.offerOtherControls(ctx); err != nil {
+		return err
+	}
 	for _, control := range r.controls {
 		if r.refusesKeyOf(control) && !slices.Contains(r.details.RefusedKeys, control.KID) {
 			r.details.RefusedKeys = append(r.details.RefusedKeys, control.KID)
+		}
+	}
+	return nil
+}
+
+// offerOtherControls looks for a client that the service admits, for each CA key whose controls it has refused.
+func (r *round) offerOtherControls(ctx context.Context) error {
+	for _, control := range r.otherControls {
+		if slices.Contains(r.report.Controls, control.KID) {
+			continue
+		}
+		if err := r.offerControl(ctx, control, r.controlRepeats()); err != nil {
+			return err
+		}
+		if r.verdicts[control].isAcceptance() {
+			r.controls = append(r.controls, control)
+			r.report.Controls = append(r.report.Controls, control.KID)
 		}
 	}
 	return nil
@@ -401,8 +469,13 @@ func (r *round) conclude(sample *item) error {
 		}
 	case r.acceptsSampleOf(sample.KID): // the rejection must not count for the other revocations on that list
 		r.details.Refused = append(r.details.Refused, sample.SampleID)
+	case r.mayBeResumed(sample) && !r.takesResumption: // the cluster would count a rejection
+		r.details.Refused = append(r.details.Refused, sample.SampleID)
 	default:
 		r.report.Rejected = append(r.report.Rejected, sample.SampleID)
+		if r.mayBeResumed(sample) {
+			r.withoutSession = append(r.withoutSession, sample.SampleID)
+		}
 		if r.isPaced() {
 			r.rejectedKIDs[sample.KID] = true
 		}

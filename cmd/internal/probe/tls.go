@@ -46,7 +46,9 @@ func alertVerdict(err error) (verdict, error) {
 	switch {
 	case isAlert(err, alertCertificateRevoked):
 		return verdict{revoked, err.Error()}, nil
-	case isAlert(err, alertBadCertificate, alertCertificateUnknown, alertUnknownCA):
+	case isAlert(err, alertUnknownCA):
+		return verdict{unknownCA, err.Error()}, nil
+	case isAlert(err, alertBadCertificate, alertCertificateUnknown):
 		return verdict{rejected, err.Error()}, nil
 	case isAlert(err):
 		return verdict{unclear, err.Error()}, nil
@@ -68,7 +70,7 @@ func isLoopback(addr net.Addr) bool {
 
 // tlsConfig verifies a remote server, so that nobody on the network can fake a rejection. A server on
 // this machine rarely has a certificate for the loopback address. There is no session cache, because a
-// resumed session would skip the check of the client's certificate.
+// resumed session would skip the check of the client's certificate; sessionLogins tests that separately.
 func (p *Prober) tlsConfig(conn net.Conn, roots *x509.CertPool) *tls.Config {
 	return &tls.Config{ServerName: p.url.Hostname(), RootCAs: roots, InsecureSkipVerify: p.isLocal(conn.RemoteAddr())}
 }
@@ -142,7 +144,7 @@ func (p *Prober) handshakes(roots *x509.CertPool) protocol {
 		}
 		if v, err := try(ctx, forged.Certificate, forged.PrivateKey.(crypto.Signer).Public()); err != nil {
 			return nil, err
-		} else if v.outcome != rejected {
+		} else if v.outcome != rejected && v.outcome != unknownCA {
 			return nil, errNoAlert
 		}
 		return func(ctx context.Context) (verdict, error) { return try(ctx, it.tlsChain(), it.cert.X509.PublicKey) }, nil

@@ -28,7 +28,8 @@ const probeHelp = `
 
 			For a CA, --probe is tls://HOST:PORT or ssh://[USER@]HOST[:PORT], which need no private key.
 			For nginx and Node.js, use an https URL that responds with 200; that needs 'chancery consumer
-			enrol --probe-key'. A TLS server's certificate is verified unless its address is a loopback
+			enrol --probe-key'. Only an https probe also tests that the server does not resume a revoked
+			client's TLS session. A TLS server's certificate is verified unless its address is a loopback
 			address. An SSH host key is not.
 
 			A --probe-exec command must exit with 0 only if the service accepts the files in the directory
@@ -94,6 +95,10 @@ func isPending(p *wire.ProbeReport) bool {
 	return slices.ContainsFunc(p.Endpoints, func(e wire.EndpointReport) bool { return e.Pending })
 }
 
+func resumesRevokedSessions(e wire.EndpointReport) bool {
+	return e.Resumption == lifecycle.ResumptionAccepted
+}
+
 // describeProbe names the endpoints that have failed, if there are several.
 func describeProbe(p *wire.ProbeReport, hasTestIdentity bool) string {
 	var failures []string
@@ -113,6 +118,8 @@ func describeProbe(p *wire.ProbeReport, hasTestIdentity bool) string {
 	switch {
 	case len(failures) > 0:
 		return strings.Join(failures, "; ")
+	case len(accepted) > 0 && slices.ContainsFunc(p.Endpoints, resumesRevokedSessions):
+		return "the verifier accepts what is revoked, because it resumes revoked sessions: " + strings.Join(accepted, ", ")
 	case len(accepted) > 0:
 		return "the verifier accepts what is revoked: " + strings.Join(accepted, ", ")
 	case p.Inconclusive != "":

@@ -141,6 +141,9 @@ func (e *endpoint) finish(round *probeRound, report wire.EndpointReport) {
 		}
 		e.backoff = 2 * delay
 	}
+	if concrete, ok := e.prober.(*probe.Prober); ok && concrete.ResumesSessions() {
+		delay = min(delay, probe.SessionInterval)
+	}
 	e.retryAt = time.Now().Add(jitter(delay))
 }
 

@@ -38,6 +38,7 @@ type probeSchedule struct {
 	endpoints []*endpoint
 	fetcher   sampleProber // its samples suit all endpoints
 	tokens    *probe.TokenStore
+	sessions  *probe.SessionStore
 	// readsOneKey means that the service gets a new key only at its activation, so a rotation must not
 	// wait until it accepts that key.
 	readsOneKey bool
@@ -80,6 +81,7 @@ func newProbeSchedule(probers ...sampleProber) *probeSchedule {
 		}
 	}
 	p.tokens = probe.NewTokenStore(takeTokens...)
+	p.sessions = probe.NewSessionStore(takeTokens...)
 	probe.ShareLimits(takeTokens...)
 	return p
 }

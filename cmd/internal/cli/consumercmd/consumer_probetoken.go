@@ -12,7 +12,6 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
-	"github.com/chancery-project/chancery/cmd/internal/probe"
 	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -39,18 +38,24 @@ func (r *reporter) fetchSamplesAndTokens(ctx context.Context) (*wire.Samples, er
 	return samples, nil
 }
 
-// persistTokens keeps the test tokens in a private file of the configuration directory. An agent that
-// restarts after a revocation could not obtain them again.
-func persistTokens(tokens *probe.TokenStore, f *client.Follower) {
+// persistCredentials stores the test tokens and TLS sessions in private files. An agent that restarts after
+// a revocation could not obtain them again.
+func (p *probeSchedule) persistCredentials(f *client.Follower) {
+	p.tokens.Persist(openAgentFile("consumer-test-tokens", f))
+	p.sessions.Persist(openAgentFile("consumer-tls-sessions", f))
+}
+
+// openAgentFile returns the content of one of an agent's files in the configuration directory, and a function
+// that replaces it, or removes it if the data is nil.
+func openAgentFile(kind string, f *client.Follower) (saved []byte, save func([]byte) error) {
 	dir, err := config.Dir()
 	if err != nil {
-		tokens.Persist(nil, func([]byte) error { return err })
-		return
+		return nil, func([]byte) error { return err }
 	}
 	sum := sha256.Sum256([]byte(f.Consumer + "\n" + f.Key + "\n" + f.Instance))
-	path := filepath.Join(dir, fmt.Sprintf("consumer-test-tokens-%x", sum[:8]))
-	saved, _ := os.ReadFile(path) // empty without a test identity, and before the first run
-	tokens.Persist(saved, func(data []byte) error {
+	path := filepath.Join(dir, fmt.Sprintf("%s-%x", kind, sum[:8]))
+	saved, _ = os.ReadFile(path) // the file exists only while there is something to store
+	return saved, func(data []byte) error {
 		if data != nil {
 			return cmdutil.ReplacePrivateFile(path, data, osfile.SyncIfSupported)
 		}
@@ -58,5 +63,5 @@ func persistTokens(tokens *probe.TokenStore, f *client.Follower) {
 			return err
 		}
 		return nil
-	})
+	}
 }

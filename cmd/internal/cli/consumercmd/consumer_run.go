@@ -338,7 +338,7 @@ func runConsumer(s *cmdutil.Session) error {
 		return err
 	}
 	if probes != nil {
-		persistTokens(probes.tokens, f)
+		probes.persistCredentials(f)
 	}
 	if !s.Bool("once") {
 		if err := s.FollowMembers(); err != nil {
