@@ -23,6 +23,7 @@ type caSubject struct {
 
 func newCASubject(t *testing.T, w *world) subject {
 	s := &caSubject{world: w, pki: pkitest.NewPKIWithFormat(t, w.format, 2)}
+	s.pki.OCSPURL = modelResponder
 	w.modelCluster = newModelCluster(t, s.pki.Ledger)
 	w.follower = w.register(pkitest.CorpName, w.setup)
 	for n, ca := range s.pki.Corp {
@@ -36,7 +37,23 @@ func newCASubject(t *testing.T, w *world) subject {
 }
 
 func (s *caSubject) behaviors() []behavior {
-	return []behavior{correct, neverReloads, ignoresCRLs, readsOneCRL, filtersNames, filtersAndChecks, rejectsEverything}
+	behaviors := []behavior{correct, neverReloads, ignoresCRLs, readsOneCRL, filtersNames, filtersAndChecks, rejectsEverything}
+	if s.hasOtherURLs {
+		behaviors = append(behaviors, usesOnlyOCSP, usesOnlyOCSP, usesOnlyOCSP, usesOnlyOCSP)
+	}
+	if s.logsIn {
+		behaviors = append(behaviors, resumesSessions, resumesSessions, resumesSessions, resumesAndChecks, resumesAndChecks)
+	}
+	return behaviors
+}
+
+// issueWithAnyURL is issue for a certificate that may have no OCSP URL, or one that no longer responds.
+func (s *caSubject) issueWithAnyURL(ca int, name string, server bool) *credential {
+	if s.hasOtherURLs {
+		s.pki.OCSPURL = pick(s.world, []string{modelResponder, "", "http://127.0.0.1:2/ocsp"})
+		defer func() { s.pki.OCSPURL = modelResponder }()
+	}
+	return s.issue(ca, name, server)
 }
 
 func (s *caSubject) issue(ca int, name string, server bool) *credential {
@@ -45,8 +62,9 @@ func (s *caSubject) issue(ca int, name string, server bool) *credential {
 		issue = s.pki.Issue
 	}
 	c := &credential{id: issue(ca, name+".test").Serial().String(), name: fmt.Sprintf("%s#%d of ca%d", name, len(s.credentials), ca), ca: s.cas[ca], server: server}
+	c.ocspURL = s.pki.OCSPURL
 	s.credentials[c.id] = c
-	s.logf("issue %s; for servers too: %t", c.name, server)
+	s.logf("issue %s; for servers too: %t; OCSP URL: %q", c.name, server, c.ocspURL)
 	return c
 }
 
@@ -65,7 +83,7 @@ func (s *caSubject) operate() {
 	case n < 14 && len(s.revocable) > 0:
 		s.toggle(pick(s.world, s.revocable))
 	default:
-		c := s.issue(ca, pick(s.world, []string{"web", "api", "job"}), s.oneIn(6))
+		c := s.issueWithAnyURL(ca, pick(s.world, []string{"web", "api", "job"}), s.oneIn(6))
 		s.revocable = append(s.revocable, c)
 		s.watched = append(s.watched, c)
 		s.serveClients()
@@ -139,14 +157,15 @@ func (s *caSubject) issueTestCertificates() {
 	for n, node := range s.pki.Nodes {
 		for _, use := range issuing.MissingTestCertificates(s.log.View(), node, modelConsumer, s.log.Clock().At()) {
 			id := s.pki.IssueTest(n, modelConsumer, modelIdentity, use).String()
-			s.credentials[id] = &credential{id: id, name: "test certificate " + id, ca: s.cas[n], test: true}
+			s.credentials[id] = &credential{id: id, name: "test certificate " + id, ca: s.cas[n], test: true, ocspURL: s.pki.OCSPURL}
 		}
 	}
 }
 
 func (s *caSubject) finishRotation() {}
 
-// leak compromises a new certificate of each CA key. Their tests also cover all earlier revocations.
+// leak compromises a new certificate of each CA key. Their tests also cover the earlier revocations of
+// certificates with the same URLs.
 func (s *caSubject) leak() (testable []*credential) {
 	s.settle()
 	for n, ca := range s.cas {
@@ -160,7 +179,12 @@ func (s *caSubject) leak() (testable []*credential) {
 		s.pki.Revoke(must(lifecycle.ParseSerial(c.id)), lifecycle.KeyCompromise)
 		c.revoked, c.revokedAt, c.leakedAt = true, time.Now(), time.Now()
 	}
-	return slices.DeleteFunc(slices.Clone(s.watched), func(c *credential) bool { return !c.isRevoked() || (c.server && !s.clientsOnly) })
+	resumes := s.anyListener(func(l *listener) bool { return l.service.resumes() })
+	return slices.DeleteFunc(slices.Clone(s.watched), func(c *credential) bool {
+		hasOtherURL := c.revoked && c.ocspURL != modelResponder
+		lacksSession := resumes && c.ca.revoked // a revoked CA issues no further test certificate
+		return !c.isRevoked() || (c.server && !s.clientsOnly) || hasOtherURL || lacksSession
+	})
 }
 
 func (s *caSubject) describeFiles(files *contents) {

@@ -2,6 +2,7 @@ package consumercmd
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/sha256"
@@ -17,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/probe"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -61,7 +63,24 @@ func (l *listener) prober() sampleProber {
 	if !l.verifiesJWTs {
 		config.Simulate = l.checkCertificate
 	}
+	if l.logsIn {
+		config.SimulateSession = l.logIn
+	}
 	return must(probe.New(l.t.Context(), config))
+}
+
+// A probeKeyFetcher gets only the test certificates, like an agent whose only private key is the probe key.
+type probeKeyFetcher struct{ sampleProber }
+
+func (f probeKeyFetcher) Fetch(ctx context.Context, c *client.Client, consumer, key, instance string) (*wire.Samples, error) {
+	samples, err := f.sampleProber.Fetch(ctx, c, consumer, key, instance)
+	if err != nil {
+		return nil, err
+	}
+	isReal := func(s wire.Sample) bool { return !s.Test }
+	samples.Samples, samples.Controls = slices.DeleteFunc(samples.Samples, isReal), slices.DeleteFunc(samples.Controls, isReal)
+	samples.OtherControls = nil
+	return samples, nil
 }
 
 func (l *listener) dial(context.Context, string, string) (net.Conn, error) {
@@ -96,10 +115,10 @@ type loopbackConn struct{ net.Conn }
 
 func (loopbackConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
 
-// present lets the service check a credential, which it may then cache.
+// present lets the service check a credential on a new connection. It may then cache it, or issue a session.
 func (l *listener) present(c *credential) bool {
 	l.service = l.service.afterUse(c)
-	return l.accepts(c)
+	return l.service.acceptsNewConnection(c, time.Now())
 }
 
 // noteResponse records a response from which a probe can tell whether the service accepts a credential.
@@ -126,6 +145,24 @@ func (l *listener) checkCertificate(s wire.Sample) (accepts, saysRevoked bool) {
 		}
 	}
 	return accepts, l.saysRevoked && l.service.lists(c)
+}
+
+// logIn is a connection that can resume the session of a ticket, and gets a new ticket.
+func (l *listener) logIn(s wire.Sample, offered []byte) (admits, resumes bool, ticket []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := l.credentials[s.Serial]
+	ticket = fmt.Append(nil, c.id, " ", l.service.ticketKey)
+	resumes = l.service.resumes() && bytes.Equal(offered, ticket)
+	admits = l.present(c) || (resumes && l.service.behavior == resumesSessions)
+	l.noteResponse(c, admits)
+	if resumes && admits && c.isRevoked() {
+		l.seen["revoked session resumed"]++
+	}
+	if !admits || !l.service.resumes() {
+		ticket = nil
+	}
+	return admits, resumes, ticket
 }
 
 func (l *listener) serveHTTP(conn net.Conn) {

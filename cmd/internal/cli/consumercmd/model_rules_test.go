@@ -2,6 +2,7 @@ package consumercmd
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/health"
@@ -85,6 +86,10 @@ func (w *world) checkTested(c *credential, m wire.Verifier) {
 	if c.server && !w.clientsOnly {
 		w.broken("tested-server", "%s is tested, but no probe has offered it to a client", c.name)
 	}
+	omitsResumption := c.ca != nil && (!w.logsIn || w.format < resumptionFormat)
+	if strings.Contains(m.Detail, "resumption was not tested") != omitsResumption {
+		w.broken("tested-omission", "%s is tested with the detail %q", c.name, m.Detail)
+	}
 	for _, l := range w.listeners {
 		at := m.TestedAt.Time()
 		if n := slices.IndexFunc(m.EndpointList(), func(e wire.VerifierEndpoint) bool { return e.Target == l.url }); n >= 0 {
@@ -103,6 +108,10 @@ func (w *world) checkTested(c *credential, m wire.Verifier) {
 			w.broken("tested-rejects", "%s is tested, but %s accepted it at that time", c.name, l.url)
 		case c.ca != nil && !met[rejecting].service.lists(c):
 			w.broken("tested-cause", "%s is tested, but %s refused it only for its name", c.name, l.url)
+		case met[rejecting].service.resumes():
+			w.seen["tested although it resumes"]++
+		case met[rejecting].service.behavior == usesOnlyOCSP:
+			w.seen["tested with OCSP"]++
 		}
 	}
 }
@@ -121,7 +130,7 @@ func (w *world) checkNotices(l *listener) {
 		return
 	}
 	w.eachReport(func(c *credential, m wire.Verifier) {
-		if m.State == lifecycle.VerifierTested && l.accepts(c) && !w.identical401s && !w.hasNotice("probe_failing") && !w.hasNotice("consumer_test_outdated") {
+		if m.State == lifecycle.VerifierTested && l.accepts(c) && !w.identical401s && !w.hasNotice("probe_failing") {
 			w.broken("tested-outdated", "%s accepts %s after an hourly probe, and is tested without a notice", l.url, c.name)
 		}
 	})

@@ -28,8 +28,9 @@ const (
 	shortSeeds = 20
 	modelSteps = 12
 
-	restartTime     = 8 * time.Second
-	endpointsFormat = command.Format9
+	restartTime      = 8 * time.Second
+	endpointsFormat  = command.Format9
+	resumptionFormat = command.Format10
 )
 
 var (
@@ -64,7 +65,7 @@ func TestVerifierModel(t *testing.T) {
 	t.Logf("checked: %v", seen)
 	for _, want := range []string{"trusts", "silent", "loaded", "tested", "activation", "withdrawn_key_accepted", "probe_failing",
 		"view of an accepted credential", "alert about a certificate", "download", "tested through an outage",
-		"certificate tested unaided", "key tested unaided"} {
+		"certificate tested unaided", "key tested unaided", "revoked session resumed", "tested although it resumes", "tested with OCSP"} {
 		if ran >= fixedSeeds && seen[want] == 0 {
 			t.Errorf("no history has reached %s", want)
 		}
@@ -125,6 +126,12 @@ type setup struct {
 	testIdentity   bool
 	clientsOnly    bool
 	inBackground   bool // the agent reports during a round, as it does without --once
+
+	// These are only for a CA.
+	logsIn              bool // the probe can resume sessions
+	hasOnlyProbeKey     bool // it can offer only test certificates
+	sessionsEndAtReload bool
+	hasOtherURLs        bool // some certificates have other revocation URLs than test certificates
 }
 
 var releasedSetup = setup{format: command.Format8, released: true}
@@ -139,6 +146,10 @@ func setupOf(seed uint64) setup {
 		testIdentity: oneIn(2), clientsOnly: oneIn(2) && seed%2 == 0, inBackground: !oneIn(4)}
 	if s.format < endpointsFormat {
 		s.testIdentity, s.clientsOnly = false, false
+	}
+	if seed%2 == 0 {
+		s.logsIn, s.sessionsEndAtReload, s.hasOtherURLs = oneIn(2), oneIn(4), oneIn(2)
+		s.hasOnlyProbeKey = s.logsIn && s.testIdentity && !oneIn(3)
 	}
 	return s
 }
@@ -179,18 +190,19 @@ type subject interface {
 type world struct {
 	*modelCluster
 	setup
-	subject      subject
-	verifiesJWTs bool
-	saysRevoked  bool
-	random       *rand.Rand
-	follower     *client.Follower
-	agent        *agent
-	woken        chan struct{} // a round has news for the reporter
-	isRepaired   bool
-	savedTokens  []byte
-	ranAt        time.Time // of the agent's last run
-	slack        slackServer
-	files        map[*credential]bool
+	subject       subject
+	verifiesJWTs  bool
+	saysRevoked   bool
+	random        *rand.Rand
+	follower      *client.Follower
+	agent         *agent
+	woken         chan struct{} // a round has news for the reporter
+	isRepaired    bool
+	savedTokens   []byte
+	savedSessions []byte
+	ranAt         time.Time // of the agent's last run
+	slack         slackServer
+	files         map[*credential]bool
 
 	credentials map[string]*credential // by id
 	watched     []*credential          // those whose reports are checked after each step
@@ -228,6 +240,9 @@ func newWorld(t *testing.T, seed uint64, s setup, slack slackServer, seen map[st
 	w.saysRevoked = w.oneIn(3)
 	w.startAgent(true)
 	w.runAgent()
+	if w.hasOnlyProbeKey { // the probe has nothing to offer before the first test certificates
+		w.subject.settle()
+	}
 	w.changeAnyListener()
 	return w
 }
@@ -288,9 +303,12 @@ func (w *world) repair() {
 	w.isRepaired = true
 	for _, l := range w.listeners {
 		l.upAt = time.Time{}
-		if !w.released && w.oneIn(3) {
+		switch {
+		case w.logsIn && w.oneIn(2):
+			w.changeListener(l, resumesAndChecks, 0)
+		case !w.released && w.oneIn(3):
 			w.changeListener(l, caches, shortCache)
-		} else {
+		default:
 			w.changeListener(l, correct, 0)
 		}
 	}
@@ -375,7 +393,10 @@ func (w *world) changeAnyListener() {
 
 func (w *world) changeListener(l *listener, b behavior, cacheFor time.Duration) {
 	w.logf("%s %s; a cache would last %s", l.url, b, cacheFor)
-	l.service = service{behavior: b, loaded: l.service.loaded, cacheFor: cacheFor}.reload(w.files)
+	l.service = l.service.restart(b, cacheFor).reload(w.files)
+	if w.sessionsEndAtReload {
+		l.service = l.service.withNewTicketKey()
+	}
 	l.acceptedForgery = false
 	w.updateCaches()
 }
@@ -383,7 +404,7 @@ func (w *world) changeListener(l *listener, b behavior, cacheFor time.Duration) 
 // updateCaches tells the services that ask the cluster themselves what it would answer now.
 func (w *world) updateCaches() {
 	for _, l := range w.listeners {
-		if l.service.behavior == caches {
+		if l.service.asksCluster() {
 			l.service = l.service.reload(w.subject.published())
 		}
 	}
@@ -441,6 +462,13 @@ func (w *world) startAgent(withProbe bool) {
 		w.savedTokens = data
 		return nil
 	})
+	w.agent.reporter.probes.sessions.Persist(w.savedSessions, func(data []byte) error {
+		w.savedSessions = data
+		return nil
+	})
+	if w.hasOnlyProbeKey {
+		w.agent.reporter.probes.fetcher = probeKeyFetcher{probers[0]}
+	}
 	if w.inBackground {
 		w.agent.reporter.probes.wakeReporter = func() {
 			select {
@@ -490,7 +518,10 @@ func (w *world) reloadListeners() {
 		l.service = l.service.reload(w.files)
 		if upAt := time.Now().Add(restartTime); w.restartsSlowly && upAt.After(l.upAt) {
 			l.upAt = upAt
-			l.service = service{behavior: l.service.behavior, loaded: l.service.loaded, cacheFor: l.service.cacheFor}.reload(w.files)
+			l.service = l.service.restart(l.service.behavior, l.service.cacheFor).reload(w.files)
+		}
+		if w.sessionsEndAtReload {
+			l.service = l.service.withNewTicketKey()
 		}
 	}
 }
