@@ -13,7 +13,8 @@
 // Failure model. A failed write or sync is never repeated: after a failed fsync the kernel
 // may have dropped the pages and report success the next time. The journal then refuses
 // everything with ErrUnavailable until the node is restarted, which reads and rewrites the
-// last segment.
+// last segment. A write that finds the disk full is the exception: it is undone before any sync,
+// so only its callers fail, and the journal works again once there is space.
 //
 // Space for records is reserved with zeros, so that a sync does not have to allocate it.
 // After a killed process they remain at the end of the last segment. No line contains a
@@ -38,7 +39,7 @@ import (
 // Errors of this package. Callers test them with errors.Is.
 var (
 	// ErrUnavailable is returned when the disk has refused a write or a sync. It
-	// stays until the journal is opened again.
+	// stays until the journal is opened again, or until a full disk has space.
 	ErrUnavailable = errors.New("audit journal is unavailable")
 	// ErrBusy is returned when the queue is full. Nothing was recorded.
 	ErrBusy = errors.New("audit queue is full")

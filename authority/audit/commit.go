@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/osfile"
 )
 
 // tail is the end of the chain. Only the committer uses it between Open and Close.
@@ -59,6 +62,7 @@ func (j *Journal) commit() (callers int) {
 	}
 	j.mu.Unlock()
 	lost := 0
+	var postponed []*waiter
 	for rest := batch; len(rest) > 0; {
 		n := chunk(rest)
 		if err == nil {
@@ -66,10 +70,13 @@ func (j *Journal) commit() (callers int) {
 		}
 		for i, w := range rest[:n] {
 			w.err = err
-			if !w.async {
+			switch {
+			case !w.async:
 				callers++
 				w.done <- struct{}{}
-			} else {
+			case isNoSpace(err) && !j.isClosing():
+				postponed = append(postponed, w)
+			default:
 				if err != nil {
 					lost += len(w.ends)
 				}
@@ -80,6 +87,7 @@ func (j *Journal) commit() (callers int) {
 		rest = rest[n:]
 	}
 	j.spare = batch
+	j.requeue(postponed)
 	if lost > 0 { // waiting callers got the error, but nobody else knows of these records
 		j.log.Error("audit records of outcomes were lost", "node", j.node, "records", lost, "err", err)
 	}
@@ -98,16 +106,26 @@ func chunk(batch []*waiter) int {
 	return len(batch)
 }
 
-// write writes a batch to the disk, or disables the journal.
+// write writes a batch to the disk. Any failure but a full disk disables the journal.
 func (j *Journal) write(batch []*waiter) error {
+	seq := j.tail.seq
 	err := j.tail.append(batch, j)
 	j.mu.Lock()
 	if err == nil {
 		j.headSeq, j.headHash = j.tail.seq, j.tail.hash
 		j.segment = j.tail.info
+		if j.tail.seq != seq {
+			j.noSpace = nil
+		}
 		j.count(batch)
 		j.mu.Unlock()
 		return nil
+	}
+	if isNoSpace(err) {
+		err = fmt.Errorf("%w until its disk has space: %w", ErrUnavailable, err)
+		j.noSpace, j.noSpaceAt = err, time.Now()
+		j.mu.Unlock()
+		return err
 	}
 	// It is unknown what is on the disk, and a second fsync may succeed without having
 	// written anything.
@@ -148,7 +166,7 @@ func (t *tail) append(batch []*waiter, j *Journal) error {
 	// After the restart, whole lines at its beginning count, and record actions that never
 	// happened. The rest is dropped. No caller was told.
 	if _, err := t.file.WriteAt(out, t.size); err != nil {
-		return fmt.Errorf("write audit records: %w", err)
+		return fmt.Errorf("write audit records: %w", t.undoWrite(err))
 	}
 	for _, w := range batch {
 		if w.ahead {
@@ -193,10 +211,13 @@ func (t *tail) reserve(size int64) error {
 		return nil
 	}
 	to := max(size, min((size/reserveBytes+1)*reserveBytes, t.limit))
-	if err := writeZeros(t.file, size, to); err != nil {
+	switch err := writeZeros(t.file, size, to); {
+	case osfile.IsNoSpace(err): // the zeros only make syncs faster
+	case err != nil:
 		return fmt.Errorf("reserve audit space: %w", err)
+	default:
+		t.reserved = to
 	}
-	t.reserved = to
 	return nil
 }
 
@@ -229,8 +250,9 @@ func (t *tail) rotate(j *Journal) error {
 	if err := t.end(); err != nil {
 		return fmt.Errorf("end audit segment: %w", err)
 	}
-	if err := t.begin(filepath.Join(j.dir, segmentName(h.firstSeq)), line); err != nil {
-		return fmt.Errorf("begin audit segment: %w", err)
+	path := filepath.Join(j.dir, segmentName(h.firstSeq))
+	if err := t.begin(path, line); err != nil {
+		return fmt.Errorf("begin audit segment: %w", t.undoBegin(path, err))
 	}
 	t.header, t.hash, t.records = h, h.hash, 0
 	j.rotateNext.Store(false)

@@ -52,18 +52,20 @@ type Journal struct {
 	beginSync atomic.Pointer[func() func(bool)] // see ObserveSyncs
 
 	// mu guards what callers and the committer share. Nobody holds it during I/O.
-	mu       sync.Mutex
-	queue    []*waiter
-	queued   int  // records in queue
-	async    int  // records in queue that nobody waits for
-	armed    bool // the flush timer is running
-	flush    *time.Timer
-	failure  error  // set once: the journal is broken or closed
-	headSeq  uint64 // of the last synced record
-	headHash hexHash
-	segment  os.FileInfo     // the file of the last synced record; nil before the first
-	opened   Head            // last record on the disk when the journal was opened
-	uses     map[string]*Use // by kid, since the journal was opened
+	mu        sync.Mutex
+	queue     []*waiter
+	queued    int  // records in queue
+	async     int  // records in queue that nobody waits for
+	armed     bool // the flush timer is running
+	flush     *time.Timer
+	failure   error // set once: the journal is broken or closed
+	noSpace   error // of the last write, if it found the disk full
+	noSpaceAt time.Time
+	headSeq   uint64 // of the last synced record
+	headHash  hexHash
+	segment   os.FileInfo     // the file of the last synced record; nil before the first
+	opened    Head            // last record on the disk when the journal was opened
+	uses      map[string]*Use // by kid, since the journal was opened
 
 	// Only the committer uses spare and tail.
 	spare []*waiter // the queue of the previous commit, to use again
@@ -215,7 +217,7 @@ func (j *Journal) Head() Head {
 func (j *Journal) Err() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.failure
+	return j.trouble()
 }
 
 // Close writes what is queued, refuses new records and unlocks the directory. It returns

@@ -11,7 +11,7 @@ import (
 // detects a deleted or replaced segment before the next record is written.
 func (j *Journal) CheckStorage() error {
 	j.mu.Lock()
-	open, err := j.segment, j.failure
+	open, err := j.segment, j.trouble()
 	j.mu.Unlock()
 	if err != nil || open == nil {
 		return err
