@@ -259,7 +259,7 @@ func (p *problems) votersNeedAdmin() {
 func (p *problems) stillSigning() string {
 	var names []string
 	for _, n := range p.Members() {
-		if p.Known.Nodes[n.ID].LeaseUsable {
+		if p.Known.Nodes[n.ID].Signs() {
 			names = append(names, n.Name)
 		}
 	}

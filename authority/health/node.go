@@ -197,7 +197,7 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 		return
 	}
 	if h.DiskFull {
-		p.add(critical, codeDiskFull, n.Name, "free some space under data_dir on "+n.Name, "the disk of %s is full: it does not sign, and uses its reserve only for revocations and similar changes", n.Name)
+		p.add(critical, codeDiskFull, n.Name, "free some space under data_dir on "+n.Name, "the disk of %s is full: it signs only CRLs and OCSP responses, and uses its reserve only for revocations and similar changes", n.Name)
 	}
 	if !h.DiskFull && h.DiskFree != 0 && h.DiskFree < lowDiskBytes {
 		p.add(warning, codeDiskLow, n.Name, "free some space under data_dir on "+n.Name+", or enlarge its volume",
@@ -299,6 +299,10 @@ func (p *problems) diskFilling(n *lifecycle.Node, h NodeHealth) {
 	p.add(severity, codeDiskFilling, n.Name, "enlarge the data_dir volume of "+n.Name+", or keep less history: chancery cluster set audit_retention=DURATION",
 		"at its current rate of growth, the disk of %s is full in %.1f days, and the node then stops signing", n.Name, h.DiskFullIn.Hours()/24)
 }
+
+// Signs reports whether the node releases signatures to callers. On a full disk, it uses its lease only
+// for CRLs and OCSP responder certificates.
+func (h NodeHealth) Signs() bool { return h.LeaseUsable && !h.DiskFull }
 
 // lease reports a node that cannot sign, unless another problem explains it: without a leader
 // no node gets a lease, and a seal, a broken link or a key store that fails is a problem of its own.

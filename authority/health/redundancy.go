@@ -126,7 +126,7 @@ func (s Status) caPlacements() placements {
 // refusesToSign reports whether a running holder signs nothing, for example because its disk is full.
 func (s Status) refusesToSign(h Holder) bool {
 	report, heard := s.Known.Nodes[h.Node.ID]
-	return heard && (!report.LeaseUsable || report.Storage.AuditError != "")
+	return heard && (!report.Signs() || report.Storage.AuditError != "")
 }
 
 // describeScarce names the nodes whose loss would affect the most keys. scarce lists keys by the

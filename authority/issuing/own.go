@@ -48,7 +48,7 @@ func (s *Service) issueOwn(ctx context.Context, v *state.View, w ownCertificate)
 	}
 	j := &issuance{Order: Order{Caller: authority.Caller{Principal: s.actor(v)}, Issuer: string(w.parent.Issuer), Profile: w.profile, ReceivedAt: s.Elapsed()},
 		verb: "cert." + w.profile, ca: w.parent}
-	st := signing.Structure{Verb: j.verb,
+	st := signing.Structure{Verb: j.verb, RevocationData: w.profile == lifecycle.ProfileOCSP,
 		Make: func(m signing.Authorization) ([]byte, error) {
 			if j.draft, err = w.draft(ca, s.newSerial().Tagged(j.Caller.Principal, w.profile)); err != nil {
 				return nil, refuseDraft(j.Issuer, err)

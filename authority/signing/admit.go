@@ -40,7 +40,7 @@ func (j *job) ref() hsm.Ref {
 func (s *Signer) admit(r Request) (*job, error) {
 	v := s.Ledger.View()
 	j := &job{Request: r, limit: s.maxAge(v), view: v}
-	err := s.Lease.Usable(v)
+	err := s.checkNode(v, &r)
 	if err == nil {
 		j.right, err = s.checkRight(v, r)
 	}
@@ -52,6 +52,23 @@ func (s *Signer) admit(r Request) (*job, error) {
 	}
 	j.grounds = v.RowsOf(&j.right)
 	return j, nil
+}
+
+// CheckSigning returns why this node releases no signature to a caller, or nil.
+func (s *Signer) CheckSigning(v *state.View) error {
+	if err := s.CheckSpace(); err != nil {
+		return err
+	}
+	return s.Lease.Usable(v)
+}
+
+// checkNode is CheckSigning for one request. Revocation data needs the lease too, but may use the
+// disk's reserve.
+func (s *Signer) checkNode(v *state.View, r *Request) error {
+	if r.revocationData {
+		return s.Lease.Usable(v)
+	}
+	return s.CheckSigning(v)
 }
 
 // maxAge is the largest age of a request.

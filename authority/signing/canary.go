@@ -85,7 +85,7 @@ func (s *Signer) SignCanaries(ctx context.Context, c Canary, items []int) ([][]b
 		err = authority.Refuse(state.Invalid, "", "%v", err)
 	}
 	if err == nil {
-		err = s.Lease.Usable(v)
+		err = s.CheckSigning(v)
 	}
 	if err == nil {
 		j.right, err = s.checkCanaryRight(v, c)
@@ -173,7 +173,7 @@ func (s *Signer) verifyCanaryRelease(j *job, c Canary) error {
 	lock.RLock()
 	defer lock.RUnlock()
 	v := s.Ledger.View()
-	if err := s.Lease.Usable(v); err != nil {
+	if err := s.CheckSigning(v); err != nil {
 		return fmt.Errorf("release a canary: %w", err)
 	}
 	if _, err := s.checkCanaryRight(v, c); err != nil {

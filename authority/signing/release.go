@@ -110,7 +110,7 @@ func (s *Signer) verifyRelease(j *job) (releasedAt time.Duration, err error) {
 	lock.RLock()
 	defer lock.RUnlock()
 	v := s.Ledger.View()
-	if err := s.Lease.Usable(v); err != nil {
+	if err := s.checkNode(v, &j.Request); err != nil {
 		return 0, fmt.Errorf("release a signature: %w", err)
 	}
 	if err := s.recheckRight(v, j); err != nil {

@@ -70,7 +70,7 @@ func (s *Signer) checkSampleRelease(j *job, tbs, signature []byte) error {
 }
 
 func (s *Signer) checkSampleRight(v *state.View, kid string) (r state.SigningRight, err error) {
-	if err := s.Lease.Usable(v); err != nil {
+	if err := s.CheckSigning(v); err != nil {
 		return r, err
 	}
 	i := v.InstanceByKID(kid, s.Ledger.NodeID())

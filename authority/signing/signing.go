@@ -68,6 +68,10 @@ type Config struct {
 	MaxAge     time.Duration                                   // of a request when its signature is released; 0 = as in the cluster's settings
 	MaxWorkers int                                             // parallel HSM calls of one batch; 0 = as many as the device can use
 
+	// CheckSpace returns an error while the disk is full. The node then signs only revocation data, and
+	// nil means that it is never full.
+	CheckSpace func() error
+
 	// Limits has the Driver, Concurrency and QueueMax of Store, before WithDefaults.
 	Limits hsm.Config
 
@@ -101,6 +105,9 @@ func New(c Config) *Signer {
 	if c.Usable == nil {
 		c.Usable = func(lifecycle.KeyID, uint64) error { return nil }
 	}
+	if c.CheckSpace == nil {
+		c.CheckSpace = func() error { return nil }
+	}
 	if c.Sealed == nil {
 		c.Sealed = func(lifecycle.KeyID) *lifecycle.Seal { return nil }
 	}
@@ -126,6 +133,8 @@ type Request struct {
 	use     state.Use
 	version uint64      // to sign with; 0 = the active one
 	needs   access.Verb // that a caller needs for state.BeforeActive; "" = the node itself asks
+
+	revocationData bool // see Structure.RevocationData
 }
 
 // Input is one thing to sign: a message, or its digest with the hash's name.

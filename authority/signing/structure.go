@@ -29,6 +29,10 @@ type Structure struct {
 	Verb    string            // for the audit record: "cert.issue", "crl.sign"
 	Purpose lifecycle.Purpose // of the keys that sign it; "" = certificate
 
+	// RevocationData marks a CRL or an OCSP responder's certificate, which SignAsNode signs even on a
+	// full disk.
+	RevocationData bool
+
 	// Make returns the bytes to sign. It is called after the request was admitted.
 	Make func(Authorization) (tbs []byte, err error)
 
@@ -54,6 +58,7 @@ type Structure struct {
 // certificates that it signed need CRLs and OCSP responders until they expire.
 func (s *Signer) SignAsNode(ctx context.Context, req Request, version uint64, st Structure) (Signature, error) {
 	req.use, req.version = state.ForNode, version
+	req.revocationData = st.RevocationData
 	return s.SignStructure(ctx, req, st)
 }
 

@@ -27,9 +27,6 @@ func (d *Daemon) whyNoLease() string {
 	if why := sealedWhole(d.seals); why != "" {
 		return why
 	}
-	if d.full.Load() {
-		return diskFull
-	}
 	checked := d.provision.StoreChecked() // first, so that State includes the result of that check
 	switch s := d.provision.State(); {
 	case s.Wiped:

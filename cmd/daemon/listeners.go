@@ -221,5 +221,5 @@ func (d *Daemon) readyFor(what string) error {
 	if err := d.journal.CheckStorage(); err != nil {
 		return err
 	}
-	return d.signer.Lease.Usable(v)
+	return d.signer.CheckSigning(v)
 }

@@ -122,7 +122,7 @@ type Daemon struct {
 func (d *Daemon) Signer() *signing.Signer { return d.signer }
 
 // Run runs the node until ctx ends, then stops it in order. It calls ready when all
-// listeners answer.
+// listeners answer. If the disk is too full to start, it waits for space.
 func Run(ctx context.Context, c Config, version string, ready func(*Daemon)) error {
 	log, err := newLogger(c.Log)
 	if err != nil {
@@ -134,19 +134,41 @@ func Run(ctx context.Context, c Config, version string, ready func(*Daemon)) err
 	}
 	ballast := make([]byte, ballastBytes)
 	defer runtime.KeepAlive(ballast)
+	for pause := firstStartPause; ; pause = min(2*pause, maxSpacePause) {
+		d := newDaemon(c, version, log)
+		err := d.start(ctx)
+		switch {
+		case err == nil:
+			return d.run(ctx, ready)
+		case d.node == nil && errors.Is(err, context.Canceled):
+			return d.stop(false) // stopped while it waited for a cluster or its key store
+		case !isNoSpace(err):
+			return errors.Join(err, d.stop(false))
+		}
+		if stopErr := d.stop(false); stopErr != nil && !isNoSpace(stopErr) {
+			log.Warn("close the data directory", "err", stopErr)
+		}
+		if err := c.awaitSpace(ctx, log, err, pause); errors.Is(err, context.Canceled) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+func newDaemon(c Config, version string, log *slog.Logger) *Daemon {
 	d := &Daemon{config: c, version: version, log: log, metrics: prometheus.NewRegistry(), sets: new(publish.Cache), attestor: publish.NewAttestor(), failed: make(chan error, 8)}
 	d.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	if err := d.start(ctx); err != nil {
-		if d.node == nil && errors.Is(err, context.Canceled) {
-			return d.stop(false) // stopped while it waited for a cluster or its key store
-		}
-		return errors.Join(err, d.stop(false))
-	}
-	log.Info("serving", "api", c.Listen.API, "public", c.Listen.Public, "version", version)
+	return d
+}
+
+// run serves until ctx ends or a listener fails, and then stops the node.
+func (d *Daemon) run(ctx context.Context, ready func(*Daemon)) error {
+	d.log.Info("serving", "api", d.config.Listen.API, "public", d.config.Listen.Public, "version", d.version)
 	ready(d)
 	select {
 	case <-ctx.Done():
-		log.Info("stopping")
+		d.log.Info("stopping")
 		d.drain()
 		return d.stop(true)
 	case err := <-d.failed:
@@ -163,7 +185,10 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	}
 	d.archive = archive.Beside(d.files.dir.State())
 	d.reserve = d.files.dir.OpenReserve()
-	d.lookAtSpace() // before anything is written
+	d.lookAtSpace()                                            // before anything is written
+	if err = disk.ProbeSpace(d.files.dir.Root()); err != nil { // Raft panics if it cannot store its term
+		return err
+	}
 	d.recordGuardDir()
 	if err = d.openKeyStoreAndIdentity(ctx); err != nil {
 		return err

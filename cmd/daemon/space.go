@@ -2,9 +2,15 @@ package daemon
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"syscall"
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/clock"
+	"github.com/chancery-project/chancery/cluster/disk"
+	"github.com/chancery-project/chancery/fsm/ledger"
 )
 
 // lookAtSpaceEvery is how often the free space is checked. If the disk fills up in between, the
@@ -13,6 +19,35 @@ const lookAtSpaceEvery = 500 * time.Millisecond
 
 // diskFull is the reason that everybody gets while the reserve is released.
 const diskFull = "its disk is full: free some space under data_dir; meanwhile it accepts only revocations and similar changes"
+
+// maxSpacePause is the longest time between two starts that fail although the disk has some space.
+const maxSpacePause = time.Minute
+
+// checkSpace refuses signatures while the disk is full. Callers retry on another node, as they do if
+// this one has no lease.
+func (d *Daemon) checkSpace() error {
+	if d.full.Load() {
+		return &ledger.NoLeaseError{Reason: diskFull}
+	}
+	return nil
+}
+
+func isNoSpace(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+// awaitSpace waits after a start has failed for lack of space: for at least pause, and until the data
+// directory accepts writes.
+func (c *Config) awaitSpace(ctx context.Context, log *slog.Logger, cause error, pause time.Duration) error {
+	reason := fmt.Sprintf("waiting for disk space: free some under %s, and the node starts by itself (%v)", c.DataDir, cause)
+	earliest := time.Now().Add(pause)
+	return c.awaitDependency(ctx, log, func() (string, error) {
+		if time.Now().Before(earliest) || isNoSpace(disk.ProbeSpace(c.DataDir)) {
+			return reason, nil
+		}
+		return "", nil // the start reports any other error
+	})
+}
 
 // lookAtSpace releases or restores the disk reserve, and logs it.
 func (d *Daemon) lookAtSpace() (full bool) {

@@ -42,7 +42,9 @@ func (d *Daemon) clusterStatus(ctx context.Context) api.ClusterStatus {
 		}
 		h.Silent, h.Relayed, h.LeaderLost = !heard, s.Relayed[r.Node], s.LeaderLost[r.Node]
 		h.Network = networkHealth(r.Network)
-		if r.Lease.Usable {
+		if r.DiskFull && h.LeaseUsable {
+			h.LeaseWhy = diskFull
+		} else if r.Lease.Usable {
 			h.SigningAge = new(time.Duration(r.AgeMS) * time.Millisecond)
 		}
 		h.HeardAt = time.Now().Add(-time.Duration(r.AgeMS) * time.Millisecond)

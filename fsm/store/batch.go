@@ -27,7 +27,7 @@ type Entry struct {
 // then changed nothing, and the Store applies no further entries.
 func (s *Store) ApplyBatch(entries []Entry) ([]state.Outcome, error) {
 	if s.current.Load().above.len() > mostRecent {
-		if err := s.commit(); err != nil {
+		if err := s.commitWhenSpace(); err != nil {
 			return nil, err
 		}
 	}

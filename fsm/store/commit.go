@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -18,6 +19,9 @@ const commitEvery = 50 * time.Millisecond
 // as during a long replay or beside a slow disk.
 const mostRecent = 50_000
 
+// retryFullEvery is how often a commit is retried while the disk is full.
+const retryFullEvery = 500 * time.Millisecond
+
 // commitLoop writes applied rows to the file while Apply continues.
 func (s *Store) commitLoop() {
 	defer close(s.commitDone)
@@ -26,7 +30,10 @@ func (s *Store) commitLoop() {
 		case <-s.stopCommit:
 			return
 		case <-s.commitDue.C:
-			if err := s.commit(); err != nil {
+			switch err := s.commitWhenSpace(); {
+			case errors.Is(err, ErrClosed):
+				return
+			case err != nil:
 				s.opts.Fatal(err)
 				return
 			}
@@ -34,7 +41,27 @@ func (s *Store) commitLoop() {
 	}
 }
 
-// commit writes the rows that were applied when it begins.
+// commitWhenSpace is commit, but waits while the disk is full. Meanwhile the rows are read from memory,
+// and Raft's log has their entries. It returns ErrClosed if the store is closed first.
+func (s *Store) commitWhenSpace() error {
+	err := s.commit()
+	if !osfile.IsNoSpace(err) {
+		return err
+	}
+	s.opts.Logger.Error("the state file cannot be written: waiting for disk space", "err", err)
+	for osfile.IsNoSpace(err) {
+		select {
+		case <-s.stopCommit:
+			return ErrClosed
+		case <-time.After(retryFullEvery):
+			err = s.commit()
+		}
+	}
+	return err
+}
+
+// commit writes the rows that were applied when it begins. If an earlier commit found the disk full,
+// it writes only the rows of that one.
 func (s *Store) commit() error {
 	s.committing.Lock()
 	defer s.committing.Unlock()
@@ -52,8 +79,10 @@ func (s *Store) commit() error {
 
 // commitAll brings the file to the published state. The caller holds committing and mu.
 func (s *Store) commitAll() error {
-	if p := s.beginCommit(); p != nil {
-		return s.endCommit(s.writeFile(p))
+	for p := s.beginCommit(); p != nil; p = s.beginCommit() {
+		if err := s.endCommit(s.writeFile(p)); err != nil {
+			return err
+		}
 	}
 	return s.unwritten
 }
@@ -61,7 +90,12 @@ func (s *Store) commitAll() error {
 // beginCommit publishes which rows are being written. It returns nil if there is nothing to do.
 func (s *Store) beginCommit() *published {
 	p := *s.current.Load()
-	if s.unwritten != nil || len(p.above) == 0 {
+	switch {
+	case s.unwritten != nil:
+		return nil
+	case len(p.below) > 0: // the last commit found the disk full
+		return &p
+	case len(p.above) == 0:
 		return nil
 	}
 	p.above, p.below = nil, p.above
@@ -70,6 +104,10 @@ func (s *Store) beginCommit() *published {
 }
 
 func (s *Store) endCommit(err error) error {
+	if osfile.IsNoSpace(err) {
+		s.commitDue.Reset(retryFullEvery)
+		return err // the file is unchanged; see writeFile
+	}
 	if err != nil {
 		s.failed, s.unwritten = err, err
 		return err

@@ -283,6 +283,9 @@ func (s *Store) Close() error {
 	<-s.commitDone
 	gen := s.current.Load().gen
 	err := s.commit()
+	if err == nil {
+		err = s.commit() // the first one may only have repeated a commit that found the disk full
+	}
 	s.keepFreelist(gen)
 	err = errors.Join(err, s.Sync())
 	gen.release()

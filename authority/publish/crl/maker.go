@@ -49,6 +49,7 @@ type Maker struct {
 	former  map[string]formerNames // by kid
 	standby map[listID]*standby
 	pending map[listID]*pendingCRL
+	failed  map[listID]failure
 
 	// forTests has the number of the last list that this process signed only to add test certificates.
 	forTests map[listID]uint64
@@ -60,7 +61,7 @@ func NewMaker(c Config) *Maker {
 		c.SyncTime = func() time.Duration { return 0 }
 	}
 	return &Maker{Config: c, made: map[listID]time.Time{}, former: map[string]formerNames{}, standby: map[listID]*standby{},
-		pending: map[listID]*pendingCRL{}, forTests: map[listID]uint64{}}
+		pending: map[listID]*pendingCRL{}, failed: map[listID]failure{}, forTests: map[listID]uint64{}}
 }
 
 const (
@@ -125,6 +126,10 @@ func (m *Maker) RunDue(ctx context.Context) (next time.Duration) {
 
 // update brings one list up to date.
 func (m *Maker) update(ctx context.Context, v *state.View, is *lifecycle.Issuer, ca *lifecycle.CACert, shard uint64) time.Duration {
+	id := listID{ca.KID, shard}
+	if pause := m.failed[id].pause(m.Clock()); pause > 0 {
+		return pause
+	}
 	own := v.InstanceByKID(ca.KID, m.Ledger.NodeID()) != nil
 	row := v.CRLState(ca.KID, shard)
 	m.Store.RecordIndex(row)       // for a CRL that this node has signed or loaded from disk
@@ -144,13 +149,16 @@ func (m *Maker) update(ctx context.Context, v *state.View, is *lifecycle.Issuer,
 		wait = min(wait, next)
 	}
 	if err == nil {
+		delete(m.failed, id)
 		return wait
 	}
 	level := slog.LevelWarn
 	if have := m.Store.Get(ca.KID, shard); !own && have != nil && m.Clock().Before(have.NextUpdate) {
 		level = slog.LevelDebug // the present list is still valid, and the other node reports the problem
 	}
-	m.Logger.Log(ctx, level, "keep a CRL current", "key", ca.Issuer, "kid", ca.KID, "err", err)
+	if m.noteFailure(id, level, err) {
+		m.Logger.Log(ctx, level, "keep a CRL current", "key", ca.Issuer, "kid", ca.KID, "err", err)
+	}
 	return retry
 }
 

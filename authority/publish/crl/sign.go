@@ -31,8 +31,9 @@ func SignWith(s *signing.Signer, node string, elapsed func() time.Duration, prop
 		}
 		req := signing.Request{Caller: authority.Caller{Principal: "node:" + node}, ID: id.String(), Key: string(ca.Issuer), ReceivedAt: elapsed()}
 		sig, err := s.SignAsNode(ctx, req, ca.Version, signing.Structure{
-			Verb: "crl.sign",
-			Make: func(signing.Authorization) ([]byte, error) { return tbs, nil },
+			Verb:           "crl.sign",
+			RevocationData: true,
+			Make:           func(signing.Authorization) ([]byte, error) { return tbs, nil },
 			Announce: func(limited context.Context) error {
 				if announce == nil {
 					return nil
