@@ -106,8 +106,9 @@ func LostInstances(v *state.View, node lifecycle.NodeID, all bool) map[lifecycle
 	gone := map[lifecycle.KeyID][]uint64{}
 	v.EachInstance(func(i *lifecycle.Instance) bool {
 		ver := v.Version(i.Key, i.Version)
-		had := i.Condition == lifecycle.Lost || all && i.Condition == lifecycle.Ready
-		if i.Node == node && i.KID != "" && had && i.Revocation == nil && ver != nil && !ver.Erasing {
+		had := i.StoreCondition() == lifecycle.Lost || (all && i.StoreCondition() == lifecycle.Ready)
+		givenUp := i.Revocation != nil && !i.IsRetained()
+		if i.Node == node && i.KID != "" && had && !givenUp && ver != nil && !ver.Erasing {
 			gone[i.Key] = append(gone[i.Key], i.Version)
 		}
 		return true
@@ -132,7 +133,7 @@ func instancesToRevoke(v *state.View, node lifecycle.NodeID, spec ReprovisionSpe
 		if ver.Shared != nil {
 			exposed = (exposed || i.Revocation != nil) && !slices.Contains(ver.Shared.Exposed, node)
 		}
-		if exposed {
+		if exposed && !slices.Contains(gone[i.Key], i.Version) {
 			gone[i.Key] = append(gone[i.Key], i.Version)
 			slices.Sort(gone[i.Key])
 		}

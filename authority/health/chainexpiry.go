@@ -93,7 +93,7 @@ func isCurrentCertificate(e report.CAExpiry) bool {
 
 // issues reports whether ca is a key pair of an active version that is neither revoked nor lost.
 func (c Cluster) issues(ca *lifecycle.CACert) bool {
-	return c.View.Key(ca.Issuer).Active == ca.Version && c.DistrustedAt(ca) == 0 && len(c.CAHolders(ca).Remaining()) > 0
+	return c.View.Key(ca.Issuer).Active == ca.Version && c.DistrustedAt(ca) == 0 && len(c.issuingHolders(ca).Remaining()) > 0
 }
 
 // rootExpiring describes a root of the cluster whose copies in trust stores expire soon.

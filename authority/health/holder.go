@@ -76,8 +76,19 @@ func (c Cluster) Holders(key lifecycle.KeyID, version uint64) Holders {
 	return holders
 }
 
-// CAHolders returns the holders of a CA certificate's key.
+// CAHolders returns the holders of a CA certificate's key, with their ability to sign its CRL.
 func (c Cluster) CAHolders(ca *lifecycle.CACert) Holders {
+	holders := c.issuingHolders(ca)
+	for n, h := range holders {
+		if h.Instance.IsRetained() && !c.View.LeavesCRLsToOthers(h.Instance, c.View.Version(ca.Issuer, ca.Version)) {
+			holders[n].State = c.keyPairState(h.Node, h.Instance)
+		}
+	}
+	return holders
+}
+
+// issuingHolders returns the holders of a CA certificate's key, with their ability to issue.
+func (c Cluster) issuingHolders(ca *lifecycle.CACert) Holders {
 	return slices.DeleteFunc(c.Holders(ca.Issuer, ca.Version), func(h Holder) bool { return h.Instance.KID != ca.KID })
 }
 
@@ -85,9 +96,16 @@ func (c Cluster) holderState(n *lifecycle.Node, i *lifecycle.Instance) HolderSta
 	switch {
 	case i.Condition == lifecycle.Erased, i.Condition == lifecycle.InstanceBad, i.Condition == lifecycle.Lost && i.Revocation != nil:
 		return Retired
+	}
+	return c.keyPairState(n, i)
+}
+
+// keyPairState is holderState for a key pair that is still needed.
+func (c Cluster) keyPairState(n *lifecycle.Node, i *lifecycle.Instance) HolderState {
+	switch {
 	case n.Status == lifecycle.Removed:
 		return Removed
-	case i.Condition == lifecycle.Lost:
+	case i.StoreCondition() == lifecycle.Lost:
 		return Missing
 	}
 	return c.nodeState(n, i.Key)

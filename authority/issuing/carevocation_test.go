@@ -91,7 +91,7 @@ func TestLostCAIsNotRevokedDuringItsRecovery(t *testing.T) {
 	c.createIssuer("root", "", lifecycle.Shared, 1)
 	c.createIssuer("corp", "root", lifecycle.Shared, 0)
 	for _, m := range c.nodes {
-		c.log.Must(t, &command.Revoke{Key: "corp", Node: m.id, Reason: lifecycle.CessationOfOperation})
+		c.log.Must(t, &command.Revoke{Key: "corp", Node: m.id, Reason: lifecycle.CessationOfOperation, KeepShared: true}) // as node reprovision does
 	}
 	c.log.Must(t, &command.ShareKey{Key: "corp", Version: 1, Instance: command.Intent{Node: c.live().id, CKAID: ledgertest.CKAID("copy")}})
 	c.log.Pass(t, 4*24*time.Hour)

@@ -177,7 +177,7 @@ func TestCAWithoutHoldersIsRevokedUnlessRestorable(t *testing.T) {
 		c.activate("corp", pkitest.Key(t))
 		leaf := c.issue(c.live(), "corp")[0]
 		for _, m := range c.nodes {
-			c.log.Must(t, &command.Revoke{Key: "corp", Node: m.id, Reason: lifecycle.CessationOfOperation})
+			c.log.Must(t, &command.Revoke{Key: "corp", Node: m.id, Reason: lifecycle.CessationOfOperation, KeepShared: true}) // as node reprovision does
 		}
 		wantRevoked := func(when string, at lifecycle.Instant, want bool) {
 			t.Helper()

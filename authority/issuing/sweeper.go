@@ -166,7 +166,7 @@ func RemainingHolders(v *state.View, ca *lifecycle.CACert) (nodes []lifecycle.No
 	for _, i := range v.InstancesByKID(ca.KID) {
 		switch n := v.Node(i.Node); {
 		case i.Condition == lifecycle.Erased || n == nil || n.Status == lifecycle.Removed:
-		case i.Condition == lifecycle.Lost && i.Revocation != nil: // the instance was revoked, so it stays lost even if the node finds its key pair again
+		case i.Condition == lifecycle.Lost && i.Revocation != nil && !i.IsRetained(): // the instance was given up, so it stays lost even if the node finds its key pair again
 		default:
 			nodes = append(nodes, i.Node)
 		}

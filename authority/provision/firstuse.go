@@ -62,7 +62,7 @@ func (r *Reconciler) checkStore(ctx context.Context, view *state.View, mine []ho
 	if r.StoreChecked() {
 		return
 	}
-	if n := slices.IndexFunc(mine, func(h holding) bool { return h.wanted() && h.i.Condition == lifecycle.Ready }); n >= 0 {
+	if n := slices.IndexFunc(mine, func(h holding) bool { return h.wanted() && h.i.StoreCondition() == lifecycle.Ready }); n >= 0 {
 		if err := r.checkFirstUse(ctx, view, mine[n]); err != nil {
 			r.Log.Info("signing waits for the inventory of the key store", "err", err)
 		}

@@ -145,7 +145,7 @@ func (r *Reconciler) list(ctx context.Context) (objects []hsm.Object, err error)
 
 // wanted reports whether the log has a public key for the instance and needs the key pair.
 func (h holding) wanted() bool {
-	return h.i.KID != "" && !h.v.ErasesKeys() && h.i.Revocation == nil &&
+	return h.i.KID != "" && !h.v.ErasesKeys() && (h.i.Revocation == nil || h.i.IsRetained()) &&
 		(h.i.Condition == lifecycle.Ready || h.i.Condition == lifecycle.Lost)
 }
 
@@ -193,8 +193,10 @@ func (r *Reconciler) checkPresent(ctx context.Context, view *state.View, h holdi
 		r.report(ctx, h, lifecycle.Lost, why)
 		return
 	}
-	if h.i.Condition == lifecycle.Ready && r.Usable(h.i.Key, h.i.Version) {
-		r.recordWrappable(ctx, view, h.i, said)
+	if h.i.StoreCondition() == lifecycle.Ready && r.Usable(h.i.Key, h.i.Version) {
+		if !h.i.IsRetained() {
+			r.recordWrappable(ctx, view, h.i, said)
+		}
 		return
 	}
 	// It was lost or quarantined and has returned: it needs a new proof.
@@ -225,7 +227,7 @@ func checkStillProtected(i *lifecycle.Instance, a hsm.Attributes, said []string)
 // report reports a changed condition to the log, with the attributes of a key pair that
 // exists.
 func (r *Reconciler) report(ctx context.Context, h holding, c lifecycle.Condition, detail string, said ...string) {
-	if h.i.Condition == c {
+	if h.i.StoreCondition() == c {
 		return
 	}
 	report := command.ReportCondition{Key: h.i.Key, Version: h.i.Version, Node: h.i.Node, Condition: c, Detail: detail}

@@ -122,6 +122,23 @@ type Instance struct {
 	ErasedAt    Instant     `cbor:"17,keyasint,omitempty"`
 
 	Certificate *InstanceCertificate `cbor:"18,keyasint,omitempty"` // the newest that the key's issuer gave it
+
+	// Retained is set on a CA key pair that was revoked for a routine reason. Its Condition is then Lost,
+	// so it issues nothing, but its node still signs CRLs and OCSP responder certificates with it. The
+	// value is Ready while the node has the private key, and otherwise Lost. From Format 10 on.
+	Retained Condition `cbor:"19,keyasint,omitempty" json:",omitempty"`
+}
+
+// IsRetained reports whether the instance is revoked, but still responsible for a CRL.
+func (i *Instance) IsRetained() bool { return i.Condition == Lost && i.Retained != 0 }
+
+// StoreCondition returns the condition of the private key in the node's key store. It differs from
+// Condition only for a retained instance.
+func (i *Instance) StoreCondition() Condition {
+	if i.IsRetained() {
+		return i.Retained
+	}
+	return i.Condition
 }
 
 // InstanceCertificate is the certificate of an instance that signs code or timestamps.
@@ -157,7 +174,8 @@ func (i *Instance) VerifyOnly(v *Version) bool {
 // over the instance. That is possible if the instance was lost only because its node was
 // removed. v is its version.
 func (i *Instance) Inheritable(v *Version) bool {
-	return i.Condition == Lost && i.KID != "" && i.Revocation == nil && !v.Erasing && v.State != Destroyed
+	needed := i.Revocation == nil || (i.IsRetained() && v.Shared == nil)
+	return i.Condition == Lost && i.KID != "" && needed && !v.Erasing && v.State != Destroyed
 }
 
 // Distrusts reports whether a status answer must say revoked for the version.
@@ -227,5 +245,8 @@ func (i *Instance) MayIntroduce(v *Version) bool {
 
 // MayUphold is the same for an instance. v is its version.
 func (i *Instance) MayUphold(v *Version) bool {
+	if i.IsRetained() { // it is never admitted after its revocation
+		return v.MayUphold() && i.Retained == Ready && (i.AdmittedAt != 0 || i.InTrustSet(v))
+	}
 	return v.MayUphold() && i.Condition == Ready && (i.AdmittedAt != 0 || v.State == PreActivation && i.InTrustSet(v))
 }

@@ -59,7 +59,7 @@ func (v *View) ListedUntil(key lifecycle.KeyID, version uint64) (until lifecycle
 // MayUphold reports whether an instance of an issuer may sign CRLs and OCSP responder
 // certificates. ver is its version.
 func (v *View) MayUphold(i *lifecycle.Instance, ver *lifecycle.Version) bool {
-	return i.MayUphold(ver) && (ver.State != lifecycle.PreActivation || v.Cluster().Format >= command.Format4)
+	return i.MayUphold(ver) && !v.LeavesCRLsToOthers(i, ver) && (ver.State != lifecycle.PreActivation || v.Cluster().Format >= command.Format4)
 }
 
 // CACertByKID returns the CA certificate of the instance with this kid, nil if there is

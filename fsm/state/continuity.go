@@ -167,7 +167,8 @@ func (c *Continuity) keepKeys(v *View) {
 		if old.Revocation != nil {
 			// A stopped copy can be shared again, and its row then moves if a node adopts it.
 			stopped := v.isSharedVersion(old.Key, old.Version) && old.Condition == lifecycle.Lost
-			c.add(old.Rev, finalRow{id: rowID{TableInstances, instanceKey(old.Key, old.Version, old.Node)}, required: !stopped, holds: onDecoded(func(now *lifecycle.Instance) bool {
+			mayMove := stopped || old.IsRetained()
+			c.add(old.Rev, finalRow{id: rowID{TableInstances, instanceKey(old.Key, old.Version, old.Node)}, required: !mayMove, holds: onDecoded(func(now *lifecycle.Instance) bool {
 				if stopped && now.Rev > old.Rev && now.IntentAt >= old.Revocation.At {
 					return true // an admin has shared the key with the node again
 				}

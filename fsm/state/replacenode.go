@@ -85,7 +85,12 @@ func (x *tx) bindInherited(c *command.BindInstance, old *lifecycle.Instance) Out
 	x.drop(TableInstances, instanceKey(old.Key, old.Version, old.Node))
 	i := *old
 	i.Node, i.Driver, i.Attributes = c.Node, c.Driver, c.Attributes
-	i.Condition, i.Detail = lifecycle.Ready, "taken over with the key store of node "+x.Node(old.Node).Name
+	i.Detail = "taken over with the key store of node " + x.Node(old.Node).Name
+	if old.IsRetained() {
+		i.Retained = lifecycle.Ready // it stays revoked
+	} else {
+		i.Condition = lifecycle.Ready
+	}
 	x.publishInstance(k, v, &i)
 	x.putInstance(i)
 	put(x, TableKIDs, i.KID, &KIDRow{Key: i.Key, Version: i.Version, Node: i.Node})

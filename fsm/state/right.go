@@ -149,6 +149,9 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 		return s
 	}
 	s.Instance = x.Instance(r.Key, number, r.Node)
+	if s.Instance != nil && s.Instance.IsRetained() {
+		s.otherRows = true // those of the other holders
+	}
 	version, instance := x.allows(r.Use, s.Version, s.Instance)
 	lacks(LacksState, !version)
 	lacks(LacksInstance, !instance || r.KID != "" && s.Instance.KID != r.KID)
@@ -184,7 +187,7 @@ func (x *tx) allows(u Use, v *lifecycle.Version, i *lifecycle.Instance) (version
 		return v.MayIntroduce(), i != nil && i.MayIntroduce(v)
 	case ForNode:
 		early := v.State == lifecycle.PreActivation && x.Cluster().Format < command.Format4
-		return v.MayUphold() && !early, i != nil && i.MayUphold(v)
+		return v.MayUphold() && !early, i != nil && i.MayUphold(v) && !x.LeavesCRLsToOthers(i, v)
 	}
 	return v.State.MaySign(), i != nil && i.MaySign(v)
 }
