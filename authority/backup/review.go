@@ -136,6 +136,9 @@ func (p *planner) reportIssuer(w Withdrawal, g state.GroupOutcome) {
 		}
 	case g.Reapplied() || !g.NeedsReview():
 		step.Why = fmt.Sprintf("the limits of issuer %s are set again, but take effect only with its next CA certificate", is.Name)
+		if v.EnforcesLimitSettings() {
+			step.Why = fmt.Sprintf("the limits of issuer %s apply again, but verifiers enforce them only with its next CA certificate", is.Name)
+		}
 		if is.Kind != lifecycle.RootIssuer {
 			step.Next = hint.Recertify(v, is)
 		}

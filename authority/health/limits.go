@@ -36,7 +36,13 @@ func (v *Validity) CheckLimits(cert *lifecycle.Certificate, der []byte) LimitChe
 	if err := cmp.Or(errCurrent, errDelivered, errSuccessors); err != nil {
 		return LimitCheck{Warning: fmt.Sprintf("the limits of the CAs above it are unknown: run chancery issuer show %s", ca.Issuer)}
 	}
-	if !slices.ContainsFunc(slices.Concat(current, delivered, successors), func(c calimits.Chain) bool { return c.Limits().Restricts() }) {
+	renewing := current[0]
+	if len(successors) > 0 {
+		renewing = successors[0]
+	}
+	settings := renewing.EnforcedSettings(view)
+	restricts := func(c calimits.Chain) bool { return c.Limits().Restricts() }
+	if !settings.Limits.Restricts() && !slices.ContainsFunc(slices.Concat(current, delivered, successors), restricts) {
 		return LimitCheck{} // without reading the certificate
 	}
 	claims := calimits.ClaimsOf(view, cert, der)
@@ -59,6 +65,11 @@ func (v *Validity) CheckLimits(cert *lifecycle.Certificate, der []byte) LimitChe
 	}
 	if violation := commonViolation(successors, claims); violation != nil && !slices.Contains(reported, violation.Limit) {
 		warnings = append(warnings, "its issuer's current key cannot renew it, because "+violation.Limit)
+	}
+	if len(warnings) == 0 && cert.Profile != lifecycle.ProfileCA {
+		if refusal := settings.Check(claims); refusal != nil && !refusal.Uncertain {
+			return LimitCheck{Warning: fmt.Sprintf("it cannot be renewed, because %s. To see the limits, run chancery issuer show %s", refusal.Limit, refusal.Issuer)}
+		}
 	}
 	if len(warnings) == 0 {
 		return LimitCheck{}

@@ -71,7 +71,7 @@ func (p *problems) teamCAs() {
 		case len(owners) == 0, teamMade && !p.View.BelowExternalRoot(is.Name): // team_root covers the latter
 		default:
 			if excess := p.unconfined(is); len(excess) > 0 {
-				p.add(warning, codeTeamCAUnconfined, string(is.Name), "limit it with chancery issuer set "+string(is.Name)+", which shows how to renew its certificate: "+teamsGuide,
+				p.add(warning, codeTeamCAUnconfined, string(is.Name), "limit it with chancery issuer set "+string(is.Name)+": "+teamsGuide,
 					"%s can use issuer %s to certify %s", shortList(owners), is.Name, strings.Join(excess, ", and "))
 			}
 		}
@@ -129,6 +129,11 @@ func (p *problems) issuingScopes(is *lifecycle.Issuer) (chains [][]pki.CAScope) 
 		var chain []pki.CAScope
 		for _, cert := range found[0].Certificates() {
 			chain = append(chain, pki.ScopeOf(cert))
+		}
+		if p.View.EnforcesLimitSettings() {
+			for _, link := range p.View.CAChain(ca) {
+				chain = append(chain, pki.ScopeOfTerms(&p.View.Issuer(link.Issuer).IssuerTerms))
+			}
 		}
 		chains = append(chains, chain)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// preparedCA is a parsed CA certificate, valid for one set of chains, the settings of their roots, and one list of links.
+// preparedCA is a parsed CA certificate, valid for one set of chains, the settings of their issuers, and one list of links.
 type preparedCA struct {
 	rows   []*lifecycle.CACert // its chain, followed by the root that cross-signs it, if any
 	cross  []byte              // the cross-certificate
@@ -20,8 +20,7 @@ type preparedCA struct {
 	chains []calimits.Chain
 	ca     *pki.CA // drafts by the direct chain
 
-	rootsRev uint64 // see rootsRevision
-	narrowed []narrowing
+	settingsRev uint64 // see settingsRevision
 }
 
 // prepareCA prepares the CA certificate of an instance for drafting.
@@ -46,10 +45,10 @@ func (s *Service) prepare(v *state.View, row *lifecycle.CACert) (*preparedCA, er
 		link, _ := v.CrossLink(rows[len(rows)-1]) // it has one
 		rows = append(rows, link.Signer)
 	}
-	rootsRev := rootsRevision(v, rows)
+	settingsRev := settingsRevision(v, rows)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.cas[row.KID]; p != nil && p.rootsRev == rootsRev && slices.EqualFunc(p.rows, rows, sameCertificates) && bytes.Equal(p.cross, cross) && p.links.Equal(links) {
+	if p := s.cas[row.KID]; p != nil && p.settingsRev == settingsRev && slices.EqualFunc(p.rows, rows, sameCertificates) && bytes.Equal(p.cross, cross) && p.links.Equal(links) {
 		return p, nil
 	}
 	k, err := authority.FindKey(v, string(row.Issuer))
@@ -61,12 +60,7 @@ func (s *Service) prepare(v *state.View, row *lifecycle.CACert) (*preparedCA, er
 	if err != nil {
 		return nil, err
 	}
-	narrowed, err := narrowings(graph, row, chains)
-	if err != nil {
-		return nil, err
-	}
-	direct := chains[0].Certificates()
-	ca, err := pki.NewCA(direct[0], k.Alg, links, direct[1:]...)
+	ca, err := chains[0].NewCA(v, k.Alg, links)
 	if err != nil {
 		return nil, err
 	}
@@ -75,16 +69,18 @@ func (s *Service) prepare(v *state.View, row *lifecycle.CACert) (*preparedCA, er
 			delete(s.cas, kid)
 		}
 	}
-	s.cas[row.KID] = &preparedCA{rows, cross, links, chains, ca, rootsRev, narrowed}
+	s.cas[row.KID] = &preparedCA{rows, cross, links, chains, ca, settingsRev}
 	return s.cas[row.KID], nil
 }
 
-// rootsRevision returns the log index of the last change to the settings of a root among rows.
-func rootsRevision(v *state.View, rows []*lifecycle.CACert) (rev uint64) {
+// settingsRevision returns the log index of the last change to an issuer among rows, or 0 while their
+// settings do not limit certificates.
+func settingsRevision(v *state.View, rows []*lifecycle.CACert) (rev uint64) {
+	if !v.EnforcesLimitSettings() {
+		return 0
+	}
 	for _, row := range rows {
-		if row.IsRoot() {
-			rev = max(rev, v.Issuer(row.Issuer).Rev)
-		}
+		rev = max(rev, v.Issuer(row.Issuer).Rev)
 	}
 	return rev
 }

@@ -331,6 +331,7 @@ func (s *Service) newItem(v *state.View, j *issuance, profile string) command.Is
 func (j *issuance) completeItem(m signing.Authorization, profile *pki.Profile) {
 	it, d := &j.item, j.draft
 	it.Issuer, it.Version, it.KID = m.Key.ID, m.Version.Number, m.Instance.KID
+	it.LimitsIndex = m.View.LimitsIndex(it.KID)
 	it.ProfileHash, it.TBSHash, it.SPKIHash = profile.Hash[:], d.TBSHash[:], d.SPKIHash[:]
 	it.Subject, it.DN, it.CA = d.Subject, d.DN, d.IsCA
 	it.DNS, it.IPs, it.URIs, it.Emails, it.UPNs = d.Names.DNS, d.Names.IPs, d.Names.URIs, d.Names.Emails, d.Names.UPNs
@@ -403,6 +404,9 @@ func refuseDraft(issuer string, err error) error {
 	}
 	if _, ok := errors.AsType[*pki.InvalidNameError](err); ok {
 		hint = "" // no profile allows it
+	}
+	if e, ok := errors.AsType[*pki.SettingError](err); ok {
+		hint = "chancery issuer show " + string(e.Issuer)
 	}
 	if e, ok := errors.AsType[*pki.ProfileError](err); ok {
 		hint = "chancery profile show " + e.Profile
@@ -502,6 +506,9 @@ func (s *Service) findEarlier(order *Order, digest [32]byte) (*Issued, error) {
 	if name := stoppedSigner(v, c); name != "" {
 		return nil, authority.Refuse(state.CertificateRefused, "retry with a new request ID",
 			"certificate %s was issued for this request, but %s has since been revoked or suspended", serial, name)
+	}
+	if err := s.checkStillPermitted(v, c, done); err != nil {
+		return nil, err
 	}
 	done.Replayed = true
 	return done, nil

@@ -114,7 +114,7 @@ func TestMoveKeepsInheritedLimits(t *testing.T) {
 			if refusal, _ := errors.AsType[*authority.Refusal](err); refusal.Hint != "first run chancery issuer set web "+hint {
 				t.Errorf("hint = %q", refusal.Hint)
 			}
-			matchWarnings(t, c.setWarnings("web", limit), "take effect with its next CA certificate")
+			matchWarnings(t, c.setWarnings("web", limit))
 			matchWarnings(t, c.moveWarnings("web", "top"), "chain to top")
 		})
 	}
@@ -199,7 +199,7 @@ func TestNamesOutsideParentWarn(t *testing.T) {
 	matchWarnings(t, must(c.requestCA("ada", "hr", "root", editDNS("hr.in.test"))).Warnings, "hr.in.test, but the CAs above it exclude those")
 	matchWarnings(t, must(c.requestCA("ada", "inside", "root", editDNS("x.in.test"))).Warnings)
 	c.createEdited("web", "root", editDNS("x.in.test"))
-	matchWarnings(t, c.setWarnings("web", editDNS("x.in.test", "out.test")), outside, "take effect")
+	matchWarnings(t, c.setWarnings("web", editDNS("x.in.test", "out.test")), outside)
 }
 
 func TestCrossSignComparesOtherLimits(t *testing.T) {
@@ -219,7 +219,7 @@ func TestNarrowingOfCrossSigner(t *testing.T) {
 	c.createEdited("corp", "old")
 	c.createEdited("new", "", editPathLen(2))
 	c.issueHost("corp", "db.other.test")
-	matchWarnings(t, c.setWarnings("new", editDNS("corp.test")), "when it is re-signed")
+	matchWarnings(t, c.setWarnings("new", editDNS("corp.test")))
 	matchWarnings(t, c.crossWarnings("old", "new"), "root new will reject 1 unexpired certificate once the chain of new has the limits")
 	matchWarnings(t, c.setWarnings("new", editDNS(), editPathLen(1)), "when it is re-signed", "root new will reject 1 .* path length 1")
 }
@@ -299,7 +299,7 @@ func TestSetAndMoveBelowParentThatCannotCertify(t *testing.T) {
 	c.createEdited("any", "")
 	c.createEdited("web", "servers")
 	c.createEdited("clients", "any", editPurposes("clientAuth"))
-	matchWarnings(t, c.setWarnings("web", editPurposes("clientAuth")), "servers cannot certify web", "take effect")
+	matchWarnings(t, c.setWarnings("web", editPurposes("clientAuth")), "servers cannot certify web")
 	matchWarnings(t, must(c.MoveIssuer(t.Context(), c.as("ada"), "clients", "servers")).Warnings, "chain to servers", "servers cannot certify clients")
 }
 
@@ -347,7 +347,7 @@ func TestNarrowingWithUnstoredCertificates(t *testing.T) {
 	c.createEdited("root", "")
 	c.createEdited("corp", "root")
 	c.log.Must(t, &command.ReserveUnstored{Node: c.live().id, KID: c.ca("corp").KID, Until: c.Now().Add(lifecycle.Hour)})
-	matchWarnings(t, c.setWarnings("corp", editDNS("corp.test")), "take effect", "may reject .* store = false")
+	matchWarnings(t, c.setWarnings("corp", editDNS("corp.test")), "stop issuing and renewing .* at once", "may reject .* store = false")
 }
 
 func TestMoveCannotKeepExclusionWithFlags(t *testing.T) {
@@ -368,6 +368,6 @@ func TestNarrowingOfImportedCA(t *testing.T) {
 	c.importCA("sub", externalCA(t, root, "Team", nil), nil)
 	matchWarnings(t, c.setWarnings("old", editDNS("corp.test")), "is imported, and keeps its limits")
 	matchWarnings(t, c.setWarnings("old", editDNS()), "is imported, and keeps its limits", "widens old from its next key rotation: it will permit any DNS names")
-	matchWarnings(t, c.setWarnings("sub", editPathLen(0)), "take effect")
-	matchWarnings(t, c.setWarnings("sub", editDNS("corp.test")), "take effect", "may reject .* issued before the import")
+	matchWarnings(t, c.setWarnings("sub", editPathLen(0)))
+	matchWarnings(t, c.setWarnings("sub", editDNS("corp.test")), "at once", "may reject .* issued before the import")
 }

@@ -25,7 +25,7 @@ func (s *Service) noteLimits(j *issuance) {
 	}
 	for _, warning := range s.limitWarnings(v, row, j.draft.Claims, j.draft.NotAfter) {
 		j.draft.Warnings = append(j.draft.Warnings, warning)
-		s.Logger.Warn("a root rejects a new certificate, now or once it is re-signed", "issuer", row.Issuer, "serial", j.item.Serial.String(),
+		s.Logger.Warn("a cross-signing root rejects a new certificate", "issuer", row.Issuer, "serial", j.item.Serial.String(),
 			"requester", j.item.Requester, "cause", warning)
 	}
 }
@@ -44,63 +44,19 @@ func (s *Service) withLimitWarnings(is *Issued) *Issued {
 	return is
 }
 
-// limitWarnings reports the roots that reject a certificate of row, although its own chain allows it today.
+// limitWarnings reports a cross-signing root that rejects a certificate of row, although its own chain allows it.
 func (s *Service) limitWarnings(v *state.View, row *lifecycle.CACert, readClaims func() *pki.Claims, notAfter lifecycle.Instant) (warnings []string) {
 	prepared, err := s.prepare(v, row)
 	if err != nil {
 		return []string{fmt.Sprintf("the limits of its roots are unknown (%v): run chancery issuer show %s", err, row.Issuer)}
 	}
-	if len(prepared.chains) == 1 && len(prepared.narrowed) == 0 {
+	if len(prepared.chains) == 1 {
 		return nil
 	}
-	claims := readClaims()
-	if warning := crossWarning(v, prepared, claims, notAfter); warning != "" {
+	if warning := crossWarning(v, prepared, readClaims(), notAfter); warning != "" {
 		warnings = append(warnings, warning)
 	}
-	for _, n := range prepared.narrowed {
-		if warning := n.warning(v, claims); warning != "" {
-			warnings = append(warnings, warning)
-		}
-	}
 	return warnings
-}
-
-// A narrowing is a chain whose root has narrower limits in its settings than in its certificate.
-type narrowing struct{ current, resigned calimits.Chain }
-
-// narrowings returns the narrowing of each of the chains of row that has one.
-func narrowings(g calimits.Graph, row *lifecycle.CACert, chains []calimits.Chain) (all []narrowing, err error) {
-	for i, current := range chains {
-		root := g.View.Issuer(current.Root().Issuer)
-		if root == nil || root.Kind != lifecycle.RootIssuer {
-			continue
-		}
-		g.Terms = map[lifecycle.KeyID]*lifecycle.IssuerTerms{root.Name: &root.IssuerTerms}
-		resigned, err := g.Chains(row)
-		if err != nil {
-			return nil, err
-		}
-		if len(current.WiderThan(resigned[i])) > 0 {
-			all = append(all, narrowing{current, resigned[i]})
-		}
-	}
-	return all, nil
-}
-
-// warning returns why the re-signed root will reject a certificate that the current one allows, or "".
-func (n narrowing) warning(v *state.View, claims *pki.Claims) string {
-	violation, today := n.resigned.Check(claims), n.current.Check(claims)
-	if violation == nil || (today != nil && (!today.Partial || violation.Partial)) {
-		return ""
-	}
-	effect := "reject the certificate"
-	if violation.Partial {
-		effect += " for some of its purposes"
-	}
-	root := n.current.Root()
-	return fmt.Sprintf("verifiers will %s once root %s is re-signed with the limits in its settings, which happens by itself after %s: %s. "+
-		"Stay within those limits, or have them widened: chancery issuer show %[2]s",
-		effect, root.Issuer, calimits.RenewalAt(v.Issuer(root.Issuer), root.Row), violation.Reason)
 }
 
 // crossWarning returns why the root that has cross-signed the root of a CA rejects a certificate, or "".
@@ -125,6 +81,32 @@ func crossWarning(v *state.View, prepared *preparedCA, claims *pki.Claims, notAf
 		}
 	}
 	return ""
+}
+
+// checkLimitsKept withholds a certificate if a limit above it may have narrowed since the draft. The
+// retry drafts another one, or returns the stored one if it is still permitted.
+func (j *issuance) checkLimitsKept(v *state.View) error {
+	if v != j.admitted && v.LimitsIndex(j.item.KID) > j.item.LimitsIndex {
+		return changedWhileSigning("the limits of its CA")
+	}
+	return nil
+}
+
+// checkStillPermitted refuses to return the certificate of an earlier request if the settings of its
+// chain have been narrowed since, and now forbid it.
+func (s *Service) checkStillPermitted(v *state.View, c *lifecycle.Certificate, is *Issued) error {
+	if len(is.Chain) == 0 || v.LimitsIndex(c.IssuerKID) < c.Index {
+		return nil
+	}
+	prepared, err := s.prepare(v, is.Chain[0])
+	if err != nil {
+		return err
+	}
+	if refusal := prepared.chains[0].EnforcedSettings(v).Check(calimits.ClaimsOf(v, c, is.DER)); refusal != nil {
+		return authority.Refuse(state.CertificateRefused, "chancery issuer show "+string(refusal.Issuer),
+			"certificate %s was issued for this request, but now %v", c.Serial, refusal)
+	}
+	return nil
 }
 
 // refuseByLimits is refuseDraft for a CA key. If only an outdated CA certificate forbids the request, such

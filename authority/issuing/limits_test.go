@@ -229,7 +229,7 @@ func TestRotationWithNarrowerLimitsWarns(t *testing.T) {
 	c.setWarnings("corp", editDNS("corp.test"))
 	must(c.RotateKey(t.Context(), c.as("ada"), "corp", nil))
 	c.provision("corp", 2, pkitest.Key(t))
-	c.checkLimits(outside, "", "")
+	c.checkLimits(outside, "", "it cannot be renewed")
 	c.log.Must(t, &command.ActivateVersion{Key: "corp", Version: 2, Early: true, Comment: "test"})
 	c.checkLimits(outside, "", "its issuer's current key cannot renew it")
 	c.checkLimits(inside, "", "")
@@ -386,22 +386,4 @@ func TestCrossSignerDecidesOnceRootIsWithdrawn(t *testing.T) {
 	c.withdraw("old")
 	c.checkLimits(outside, "permit only corp.test", "")
 	c.checkLimits(inside, "", "")
-}
-
-func TestIssuanceWarnsUntilNarrowedRootIsResigned(t *testing.T) {
-	c := newCluster(t)
-	c.createEdited("root", "")
-	c.createEdited("corp", "root")
-	matchWarnings(t, c.issueFor("corp", "db.other.test").Warnings) // the chain is cached from here on
-
-	c.setWarnings("root", editDNS("corp.test"))
-	matchWarnings(t, c.issueFor("corp", "web.corp.test").Warnings)
-	order := c.orderFor("corp", "db.other.test")
-	for range 2 { // the second is a replay
-		issued := must(c.live().issuing.Issue(t.Context(), order))
-		matchWarnings(t, issued.Warnings, `once root root is re-signed.*"db.other.test" is not permitted.*chancery issuer show root$`)
-	}
-
-	c.setWarnings("root", editDNS())
-	matchWarnings(t, c.issueFor("corp", "db.other.test").Warnings)
 }

@@ -60,6 +60,7 @@ func (s *Service) issueOwn(ctx context.Context, v *state.View, w ownCertificate)
 			j.item = command.IssueItem{Serial: d.Serial, Issuer: m.Key.ID, Version: m.Version.Number, KID: m.Instance.KID, Profile: w.profile,
 				ProfileHash: hash[:], TBSHash: d.TBSHash[:], SPKIHash: d.SPKIHash[:], Subject: d.Subject, DNS: d.Names.DNS, NotBefore: d.NotBefore, NotAfter: d.NotAfter,
 				DeadlineAt: s.now().Add(intentLife), Requester: j.Caller.Principal, Instance: w.instance}
+			j.item.LimitsIndex = v.LimitsIndex(w.parent.KID) // ca has the limits of v, and not of m.View
 			return d.TBS, nil
 		}}
 	req := signing.Request{Caller: j.Caller, Key: j.Issuer, ReceivedAt: j.ReceivedAt}

@@ -137,6 +137,9 @@ func (s *Service) assembleUnstored(j *issuance, sig []byte) (err error) {
 // checkRelease extends the signer's release check. For an unstored certificate, reporting the
 // subject's key as compromised and enabling strict issuance both change LastWithdrawal.
 func (j *issuance) checkRelease(v *state.View) error {
+	if err := j.checkLimitsKept(v); err != nil {
+		return err
+	}
 	switch {
 	case j.unstored == nil:
 		return j.checkRolesKept(v)

@@ -162,6 +162,11 @@ func TestUnstoredCertificateIsFenced(t *testing.T) {
 		"names narrowed": {change: setProfile(func(p *lifecycle.ProfileTerms) {
 			p.Names = []lifecycle.NameRule{{Requester: "*", DNS: []string{"other.test"}}}
 		})},
+		"issuer's names narrowed": {change: func(f *fixture, _ *Issued) command.Body {
+			terms := f.ledger.View().Issuer("corp").IssuerTerms
+			terms.Names.PermittedDNS = []string{"b.corp.test"}
+			return &command.SetIssuer{Issuer: "corp", Terms: terms}
+		}},
 		"CA certificate revoked": {change: func(_ *fixture, is *Issued) command.Body {
 			return &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: lifecycle.Serial(is.Chain[0].Serial), Reason: lifecycle.Superseded}}}
 		}},

@@ -56,6 +56,9 @@ type CA struct {
 
 	policyWarnings []string // for certificates without a policy of Cert
 
+	settings SettingLimits // see Confine
+	confined bool          // settings can reject an end-entity certificate
+
 	limits      ChainLimits                      // of Cert and all known certificates above it
 	limited     bool                             // see ChainLimits.Restricts
 	chain       []*x509.Certificate              // Cert, and those above it up to the last one with name constraints

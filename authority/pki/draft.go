@@ -93,6 +93,11 @@ func (ca *CA) Draft(o Order) (*Draft, error) {
 	if err := ca.lint(trial, o.Profile, &names); err != nil {
 		return nil, fmt.Errorf("%w: no verifier would accept it: %w", ErrOrder, ca.explainRefusal(trial, err))
 	}
+	if o.Profile.Name != lifecycle.ProfileOCSP {
+		if err := ca.checkSettings(trial); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrOrder, err)
+		}
+	}
 	d := draftOf(trial, o.Serial)
 	d.Names, d.SPKIHash, d.IsCA = names, sha256.Sum256(o.Request.SPKI), trial.IsCA
 	if subject := CertificateSubject(trial); slices.ContainsFunc(subject, func(a Attribute) bool { return !a.isCommonName() }) {

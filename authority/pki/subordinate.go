@@ -160,6 +160,7 @@ func (ca *CA) makeCA(t *x509.Certificate, o Order) error {
 	if err != nil {
 		return err
 	}
+	names = ca.confineSubordinate(t, p, names)
 	if err := constrain(t, &names); err != nil {
 		return err
 	}

@@ -39,7 +39,8 @@ func (n *NameConstraints) lists() [][]string {
 }
 
 // IssuerTerms are the settings for an issuer's next CA certificates, CRLs and OCSP answers. A
-// change does not affect signed ones.
+// change does not affect signed ones. From Format 10 on, PathLen, Names and ExtendedUsage also limit
+// every new certificate below the issuer.
 type IssuerTerms struct {
 	CommonName   string          `cbor:"1,keyasint" json:"common_name"`
 	Organization string          `cbor:"2,keyasint,omitempty" json:"organization,omitempty"`
@@ -98,6 +99,9 @@ type Issuer struct {
 	// ExternalCerts are the CA certificates that the issuer had when a move ended its kind external.
 	// The cluster has no other record of them. From Format 6 on.
 	ExternalCerts []CACert `cbor:"11,keyasint,omitempty"`
+
+	// LimitsIndex is the last entry that may have narrowed the issuer's limits. From Format 10 on.
+	LimitsIndex uint64 `cbor:"12,keyasint,omitempty" json:",omitempty"`
 }
 
 // CertificateBeforeMove returns the certificate that a key had while the issuer was external, in DER.

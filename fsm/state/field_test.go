@@ -234,7 +234,7 @@ var fieldTable = []struct {
 	{command.IssueItem{}, falseExpiry, "NotAfter"},
 	{command.IssueItem{}, derivedField, "Issuer Version Instance Test"},
 	{command.IssueItem{}, onlyNarrows, "DeadlineAt"},
-	{command.IssueItem{}, falseRecord, "ProfileHash Subject DNS IPs URIs Emails DN UPNs CA RequestID RequestDigest"},
+	{command.IssueItem{}, falseRecord, "ProfileHash Subject DNS IPs URIs Emails DN UPNs CA RequestID RequestDigest LimitsIndex"},
 	{lifecycle.Admission{}, serialBound, "Index IDP ExpiresAt PersonSub"},
 	{command.RecordIssued{}, derivedField, "Node"},
 	{command.RecordIssued{}, nodeSigned, "Items"},

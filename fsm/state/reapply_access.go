@@ -337,7 +337,7 @@ func (x *tx) reapplyToIssuer(w *lifecycle.Withdrawal) Outcome {
 	if issuerExceeds(&terms, w.Remaining.Issuer) {
 		return notFullyReapplied()
 	}
-	if narrowed {
+	if narrowed && !x.EnforcesLimitSettings() {
 		return appliedWithCaveat("the issuer's limits are set again, but take effect only with its next CA certificate")
 	}
 	return Outcome{}

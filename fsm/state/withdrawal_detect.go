@@ -175,9 +175,8 @@ func (d *detector) policy(old, now *lifecycle.Key) {
 
 // issuerExceeds reports whether t may allow something that limit refuses.
 func issuerExceeds(t, limit *lifecycle.IssuerTerms) bool {
-	return missing(t.ACME, limit.ACME) || t.PathLen > limit.PathLen || limit.StrictIssuance && !t.StrictIssuance ||
-		t.ACMEChallenges != nil && !sameEncoding(t.ACMEChallenges, limit.ACMEChallenges) || !sameEncoding(t.Names, limit.Names) ||
-		len(limit.ExtendedUsage) > 0 && (len(t.ExtendedUsage) == 0 || missing(t.ExtendedUsage, limit.ExtendedUsage))
+	return missing(t.ACME, limit.ACME) || limitsExceed(t, limit) || (limit.StrictIssuance && !t.StrictIssuance) ||
+		(t.ACMEChallenges != nil && !sameEncoding(t.ACMEChallenges, limit.ACMEChallenges))
 }
 
 func (d *detector) issuer(old, now *lifecycle.Issuer) {

@@ -80,11 +80,31 @@ func (r Review) Set(ctx context.Context, name lifecycle.KeyID, terms *lifecycle.
 	if err != nil {
 		return append(warnings, unchecked(is.Name, err)...)
 	}
-	if s.atOnce || len(gainsOfSettings(is, terms)) > 0 || replacesRetainedPurposes(is, terms) {
+	mayWiden := len(gainsOfSettings(is, terms)) > 0 || replacesRetainedPurposes(is, terms)
+	broken := r.breaks(ctx, all, outlook{when: s.when, resigned: r.resigning(is, terms),
+		next: fmt.Sprintf("Replace them, or restore the limits with chancery issuer set %s", is.Name)})
+	if s.delay != "" {
+		warnings = append(warnings, r.timing(is.Name, s.delay, mayWiden && len(gainedBy(all)[is.Name]) > 0, len(broken) > 0)...)
+	}
+	if s.atOnce || mayWiden {
 		warnings = slices.Concat(warnings, r.widens(is.Name, all), r.widensLater(is.Name, all, after))
 	}
-	return slices.Concat(warnings, r.stranded(is.Name, all), r.breaks(ctx, all, outlook{when: s.when, resigned: r.resigning(is, terms),
-		next: fmt.Sprintf("Replace them, or restore the limits with chancery issuer set %s", is.Name)}))
+	return slices.Concat(warnings, r.stranded(is.Name, all), broken)
+}
+
+// timing reports when new limits take effect, if they widen the issuer or break certificates. delay is
+// that of its schedule.
+func (r Review) timing(issuer lifecycle.KeyID, delay string, widens, breaks bool) (warnings []string) {
+	if !r.View.EnforcesLimitSettings() {
+		return []string{fmt.Sprintf("the new limits of %s take effect %s", issuer, delay)}
+	}
+	if widens {
+		warnings = append(warnings, fmt.Sprintf("the wider limits of %s take effect %s", issuer, delay))
+	}
+	if breaks {
+		warnings = append(warnings, fmt.Sprintf("%s and the CAs below it stop issuing and renewing outside the new limits at once. Verifiers enforce them %s", issuer, delay))
+	}
+	return warnings
 }
 
 // gainsOfSettings lists what terms allow and an issuer's settings do not. An external CA may have

@@ -15,6 +15,7 @@ import (
 // A schedule describes when the limits in an issuer's settings reach its certificates.
 type schedule struct {
 	warning string // "" if there is nothing to report
+	delay   string // when the certificate gets the limits, and how to hasten that; completes "they take effect"
 	when    string // see outlook; "" if no certificate gets other limits
 	atOnce  bool   // the change itself causes a new certificate
 }
@@ -32,8 +33,8 @@ func scheduleOf(v *state.View, is *lifecycle.Issuer, changed bool, now lifecycle
 		return schedule{}
 	}
 	s := schedule{
-		warning: fmt.Sprintf("the new limits of %s take effect with its next CA certificate: %s", is.Name, hint.Recertify(v, is)),
-		when:    fmt.Sprintf("with the next CA certificate of %s", is.Name),
+		delay: "with its next CA certificate: " + hint.Recertify(v, is),
+		when:  fmt.Sprintf("with the next CA certificate of %s", is.Name),
 	}
 	if is.Kind == lifecycle.IssuingIssuer {
 		s.when += fmt.Sprintf(", which the cluster signs by itself after %s", calimits.RenewalAt(is, rows[0]))
@@ -74,8 +75,8 @@ func rootSchedule(v *state.View, is *lifecycle.Issuer, row *lifecycle.CACert, ch
 		}
 	case changed:
 		return schedule{
-			warning: fmt.Sprintf("the new limits of %s take effect when it is re-signed, which happens by itself after %s, or when its validity is raised. To apply them now: %s",
-				is.Name, calimits.RenewalAt(is, row), resignHint(v, is, row)),
+			delay: fmt.Sprintf("when it is re-signed, which happens by itself after %s, or when its validity is raised. To apply them now: %s",
+				calimits.RenewalAt(is, row), resignHint(v, is, row)),
 			when: fmt.Sprintf("once %s is re-signed", is.Name),
 		}
 	}

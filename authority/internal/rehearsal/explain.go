@@ -73,8 +73,7 @@ func whyRefused(v *state.View, s *lifecycle.TestSeries, now lifecycle.Instant) (
 	if err != nil {
 		return "", err
 	}
-	direct := chains[0].Certificates()
-	ca, err := pki.NewCA(direct[0], v.Key(s.Key).Alg, pki.Links{}, direct[1:]...)
+	ca, err := chains[0].NewCA(v, v.Key(s.Key).Alg, pki.Links{})
 	if err != nil {
 		return "", err
 	}

@@ -127,9 +127,10 @@ func newCmdIssuerSet() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "change an issuer's CA certificate, CRL, OCSP or ACME settings",
 		Description: `
-			Existing certificates are not changed. New limits take effect with the issuer's next CA
-			certificate; --plan shows what they widen, and how many certificates they break. To turn
-			off a Boolean setting, add =false, as in --shard-crl=false.`,
+			Existing certificates are not changed. When the command returns, every node refuses to issue
+			or renew outside narrower limits. Wider limits need the issuer's next CA certificate. --plan
+			shows what the limits widen, and how many certificates they break. To turn off a Boolean
+			setting, add =false, as in --shard-crl=false.`,
 		Examples: []string{
 			"chancery issuer set corp --crl-every 12h --crl-valid 7d",
 			"chancery issuer set corp --acme server",
@@ -150,7 +151,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("acme-networks", "connect only to addresses in the comma-separated `CIDRS` when validating ACME challenges").List(),
 			cmdutil.String("acme-as", "let ACME clients that pass a challenge, such as http-01, request certificates with the permissions of `PRINCIPAL`").
 				Complete(cmdutil.PrincipalNames),
-			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
+			operation.FenceOrApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		}),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
