@@ -2,7 +2,6 @@ package authority
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -16,20 +15,21 @@ type RevokedCertificate struct {
 	*lifecycle.Certificate
 	IssuerSubject string // common name of its CA certificate
 
-	// If the public key is compromised: its other certificates that were revoked in the
-	// same entry, those that are still valid, and the principal that can still log in with
-	// the key.
-	AlsoRevoked, StillValid []lifecycle.Serial
-	Principal               string
+	// AlsoRevoked were revoked in the same entry, as part of its series or because of its public key.
+	AlsoRevoked []lifecycle.Serial
+
+	// If the public key is compromised: its other certificates that are still valid, and the principal
+	// that can still log in with the key.
+	StillValid []lifecycle.Serial
+	Principal  string
 
 	// OtherOwners have valid certificates for the compromised key that the reporter's scope does not cover.
 	OtherOwners []lifecycle.Owner
 
-	// Successors are its valid renewals that have other keys.
+	// Successors are the later members of its series that have other keys, and stay valid after its compromise.
 	Successors []lifecycle.Serial
 
-	// OtherValid are its holder's other valid certificates that the fields above do not list: its
-	// predecessors, their other renewals, and those with the same key.
+	// OtherValid are the valid members of its series that the fields above do not list.
 	OtherValid []lifecycle.Serial
 
 	// As AlsoRevoked and StillValid, for imported certificates. They may include the revoked certificate itself.
@@ -39,7 +39,7 @@ type RevokedCertificate struct {
 	CAWarning string
 }
 
-// maxSameKey bounds how many certificates of one key are looked at.
+// maxSameKey bounds how many certificates of one key, or of one series, are looked at.
 const maxSameKey = 500
 
 // DescribeRevoked describes revoked certificates, in the order of their serials.
@@ -48,23 +48,23 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 	if err != nil {
 		return nil, fmt.Errorf("look for revoked certificates: %w", err)
 	}
-	out, byName := make([]RevokedCertificate, 0, len(found)), nameSearches{}
-	for _, c := range found {
-		if c == nil {
-			continue
-		}
+	found = slices.DeleteFunc(found, func(c *lifecycle.Certificate) bool { return c == nil })
+	series, err := v.SeriesOf(found)
+	if err != nil {
+		return nil, fmt.Errorf("look for renewals: %w", err)
+	}
+	out := make([]RevokedCertificate, 0, len(found))
+	for i, c := range found {
 		w := RevokedCertificate{Certificate: c, IssuerSubject: string(c.Issuer)}
 		if ca := v.CACertByKID(c.IssuerKID); ca != nil {
 			w.IssuerSubject = ca.Subject
 		}
 		if r := c.Revocation; r != nil && r.Reason.IsCompromise() && len(c.SPKIHash) > 0 {
-			if err := errors.Join(w.sameKey(v), w.findSuccessors(v), w.findBranches(v, byName)); err != nil {
+			if err := w.sameKey(v); err != nil {
 				return nil, err
 			}
 		}
-		if err := w.findOtherValid(v, byName); err != nil {
-			return nil, err
-		}
+		w.addSeries(series[i], v.Clock())
 		if isCACertificate(c) {
 			if w.CAWarning, err = remainingCAWarning(v, c.SPKIHash); err != nil {
 				return nil, err
@@ -75,34 +75,24 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 	return out, nil
 }
 
-func (w *RevokedCertificate) findSuccessors(v *state.View) error {
-	next := w.ReplacedBy
-	for n := 0; next != nil && n < maxSameKey; n++ {
-		c, err := v.Certificate(*next)
-		if err != nil || c == nil {
-			return err
-		}
-		if c.Revocation == nil && v.Clock() <= c.NotAfter && !bytes.Equal(c.SPKIHash, w.SPKIHash) {
+// addSeries says what has become of the other members of the certificate's series.
+func (w *RevokedCertificate) addSeries(series []*lifecycle.Certificate, now lifecycle.Instant) {
+	if w.Revocation == nil {
+		return
+	}
+	compromised := w.Revocation.Reason.IsCompromise()
+	for _, c := range series[max(0, len(series)-maxSameKey):] {
+		sameKey := bytes.Equal(c.SPKIHash, w.SPKIHash)
+		switch {
+		case c.Serial == w.Serial, compromised && sameKey: // the method sameKey has listed it
+		case c.Revocation != nil && c.Revocation.Index == w.Revocation.Index:
+			w.AlsoRevoked = append(w.AlsoRevoked, c.Serial)
+		case c.IsLive(now) && compromised && c.Index > w.Index:
 			w.Successors = append(w.Successors, c.Serial)
-		}
-		next = c.ReplacedBy
-	}
-	return nil
-}
-
-// findBranches adds the renewals that findSuccessors misses. A certificate links only to its last
-// renewal, so the owner's renewal hides an earlier one by a thief. Both have the same first key.
-func (w *RevokedCertificate) findBranches(v *state.View, byName nameSearches) error {
-	sameName, err := byName.find(v, w.Certificate)
-	if err != nil {
-		return fmt.Errorf("look for renewals with other keys: %w", err)
-	}
-	for _, c := range sameName {
-		if hasFirstKeyOf(c, w.Certificate) && !bytes.Equal(c.SPKIHash, w.SPKIHash) && !slices.Contains(w.Successors, c.Serial) {
-			w.Successors = append(w.Successors, c.Serial)
+		case c.IsLive(now):
+			w.OtherValid = append(w.OtherValid, c.Serial)
 		}
 	}
-	return nil
 }
 
 // sameKey finds what else belongs to the same public key.

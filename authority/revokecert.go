@@ -12,15 +12,16 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// RevokeCertificates revokes certificates of one issuer. Operators of the issuer may do it,
-// and a caller who requested all of the certificates. It refuses CA certificates.
+// RevokeCertificates revokes certificates of one issuer, each with its series of renewals. Operators of
+// the issuer may do it, and a caller who requested all of the certificates. It refuses CA certificates.
 func (s *Service) RevokeCertificates(ctx context.Context, req Request, issuer string, items []command.RevokeItem) (Result, error) {
 	return s.RevokeCertificatesWith(ctx, req, issuer, items, RevokeOptions{})
 }
 
-// RevokeOptions extend a revocation beyond ordinary certificates.
+// RevokeOptions change what a revocation covers.
 type RevokeOptions struct {
-	CA bool // the caller means to revoke CA certificates
+	CA    bool // the caller means to revoke CA certificates
+	Exact bool // the other certificates in each series of renewals stay valid
 
 	// Keys is set if the caller has specified each certificate, and has not selected them with a search.
 	// The compromise of a key pair's own certificate then revokes that key pair, if the caller may.
@@ -52,7 +53,7 @@ func (s *Service) RevokeCertificatesWith(ctx context.Context, req Request, issue
 			return nil, nil, err
 		}
 		c := &command.RevokeCertificates{Items: items, Keys: keys.plan(v, reportedRows(items, found))}
-		return c, nil, prepareRevokeItems(v, req.Caller.Principal, items, found, opts.CA)
+		return c, nil, prepareRevokeItems(v, req.Caller.Principal, items, found, opts)
 	})
 	if err != nil {
 		return r, keys.explainDenial(s.View(), err, reportedRows(items, found))
@@ -61,12 +62,18 @@ func (s *Service) RevokeCertificatesWith(ctx context.Context, req Request, issue
 	return r, nil
 }
 
-// prepareRevokeItems rejects CA certificates unless ca is set, and sets the scope of compromises.
-func prepareRevokeItems(v *state.View, principal string, items []command.RevokeItem, rows []*lifecycle.Certificate, ca bool) (err error) {
-	if err := checkNoCACerts(items, rows); err != nil && !ca {
+// coversSeries reports whether a revocation extends to the certificate's series of renewals.
+func coversSeries(v *state.View, reason lifecycle.Reason, exact bool) bool {
+	return !exact && reason != lifecycle.Superseded && v.Cluster().Format >= command.Format10
+}
+
+// prepareRevokeItems rejects CA certificates unless opts allows them, and sets how far each item reaches.
+func prepareRevokeItems(v *state.View, principal string, items []command.RevokeItem, rows []*lifecycle.Certificate, opts RevokeOptions) (err error) {
+	if err := checkNoCACerts(items, rows); err != nil && !opts.CA {
 		return err
 	}
 	for i := 0; err == nil && i < len(items); i++ {
+		items[i].Series = coversSeries(v, items[i].Reason, opts.Exact)
 		if items[i].Reason.IsCompromise() {
 			items[i].Scope, err = compromiseScope(v, principal, rows[i])
 		}

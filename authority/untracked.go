@@ -56,6 +56,7 @@ type CertRevocationSpec struct {
 	Comment      string
 	CA           bool // the caller means to revoke CA certificates
 	Keys         bool // see RevokeOptions
+	Exact        bool // see RevokeOptions
 }
 
 // items returns the revocation of each row.
@@ -80,7 +81,7 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 			return nil, nil, err
 		}
 		c := &command.RevokeCertificates{Items: spec.items(rows), Keys: keys.plan(v, spec.reported(rows, untracked))}
-		if err := prepareRevokeItems(v, req.Caller.Principal, c.Items, rows, spec.CA); err != nil {
+		if err := prepareRevokeItems(v, req.Caller.Principal, c.Items, rows, RevokeOptions{CA: spec.CA, Exact: spec.Exact}); err != nil {
 			return nil, nil, err
 		}
 		for _, p := range untracked {
@@ -138,6 +139,7 @@ func (s *Service) RevokeByKeyHolder(ctx context.Context, req Request, p Presente
 func (s *Service) untrackedItem(p PresentedCertificate, spec CertRevocationSpec) (command.UntrackedItem, error) {
 	it := p.item(spec.Reason)
 	it.InvalidityAt, it.Comment = spec.InvalidityAt, spec.Comment
+	it.Series = spec.Reason == lifecycle.KeyCompromise && coversSeries(s.View(), spec.Reason, spec.Exact)
 	expired := it.NotAfter != 0 && s.Now() > it.NotAfter
 	switch {
 	case p.SSH != nil && expired && !spec.Reason.IsCompromise():

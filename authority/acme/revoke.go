@@ -95,7 +95,9 @@ func (d *Service) Revoke(ctx context.Context, m Message) error {
 	if err != nil {
 		return err
 	}
-	r, err := d.Authority.RevokeCertificates(ctx, req, m.Issuer, []command.RevokeItem{{Serial: serial, Reason: reason}})
+	// Clients revoke the old certificate after a renewal, often without a reason, and keep using the new one.
+	opts := authority.RevokeOptions{Exact: reason != lifecycle.KeyCompromise}
+	r, err := d.Authority.RevokeCertificatesWith(ctx, req, m.Issuer, []command.RevokeItem{{Serial: serial, Reason: reason}}, opts)
 	if err == nil {
 		d.awaitFence(ctx, r)
 	}

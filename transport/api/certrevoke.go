@@ -39,13 +39,13 @@ func (c *call) revokeCertificates(req authority.Request, in *wire.RevokeCertific
 	}
 	if len(sel.Presented) > 0 {
 		return c.revokeSelection(req, c.selectArchived(sel), authority.CertRevocationSpec{Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment,
-			CA: in.CA, Keys: !in.KeepKeys})
+			CA: in.CA, Keys: !in.KeepKeys, Exact: in.Exact})
 	}
 	items := make([]command.RevokeItem, len(sel.Serials))
 	for i, s := range sel.Serials {
 		items[i] = command.RevokeItem{Serial: s, Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment}
 	}
-	return c.revoke(req, in.Issuer, items, authority.RevokeOptions{CA: in.CA, Keys: !in.KeepKeys})
+	return c.revoke(req, in.Issuer, items, authority.RevokeOptions{CA: in.CA, Keys: !in.KeepKeys, Exact: in.Exact})
 }
 
 // revoke revokes certificates and describes them in the answer, so that a caller with a wrong
@@ -57,7 +57,7 @@ func (c *call) revoke(req authority.Request, issuer string, items []command.Revo
 	}
 	if sel = c.selectArchived(sel); len(sel.Presented) > 0 {
 		return c.revokeSelection(req, sel, authority.CertRevocationSpec{Reason: items[0].Reason, InvalidityAt: items[0].InvalidityAt, Comment: items[0].Comment,
-			CA: opts.CA, Keys: opts.Keys})
+			CA: opts.CA, Keys: opts.Keys, Exact: opts.Exact})
 	}
 	before := c.Service.View()
 	r, err := c.Service.RevokeCertificatesWith(c.r.Context(), req, issuer, items, opts)
@@ -82,7 +82,8 @@ func (c *call) revoke(req authority.Request, issuer string, items []command.Revo
 	for _, g := range gone {
 		addRevoked(op, g.Serial.String(), g)
 	}
-	return op, nil
+	warnOfUncoveredSeries(op, v)
+	return op, addAlsoRevoked(op, v, r, sel)
 }
 
 // stateAfter returns the state after a change, or the state that a dry run would lead to.

@@ -105,5 +105,6 @@ func (c *call) revokeSelection(req authority.Request, sel authority.CertificateS
 		}
 		addRevoked(op, string(p.ID.Serial), g)
 	}
-	return op, nil
+	warnOfUncoveredSeries(op, v)
+	return op, addAlsoRevoked(op, v, r, sel)
 }

@@ -334,7 +334,8 @@ type CertIssued struct {
 	RequestID string `json:"request_id,omitempty"`
 }
 
-// RevokeCertificate revokes the one certificate that the path names.
+// RevokeCertificate revokes the certificate that the path names, and its series of renewals unless the
+// reason is superseded.
 type RevokeCertificate struct {
 	Reason       lifecycle.Reason `json:"reason"`
 	InvalidityAt Time             `json:"invalidity_at,omitzero"`
@@ -342,7 +343,8 @@ type RevokeCertificate struct {
 	CA           bool             `json:"ca,omitempty"` // the certificate is a CA certificate
 }
 
-// RevokeCertificates revokes certificates of one issuer.
+// RevokeCertificates revokes certificates of one issuer, each with its series of renewals unless the
+// reason is superseded.
 type RevokeCertificates struct {
 	Issuer       string           `json:"issuer"`
 	Serials      []string         `json:"serials,omitempty"` // any spelling
@@ -355,11 +357,18 @@ type RevokeCertificates struct {
 	// record if one of the issuer's keys signed them. With these, issuer may be empty.
 	Certificates []string `json:"certificates,omitempty"`
 
+	// Exact leaves the other certificates in each series of renewals valid. Set it if the selection is by
+	// something that a renewal corrects, such as the issuing node.
+	Exact bool `json:"exact,omitempty"`
+
 	// KeepKeys revokes only certificates; set it if they are the result of a search. Without it, the
 	// compromise of a key's own CA, code or timestamp certificate also revokes that key pair, if the
 	// caller may revoke it.
 	KeepKeys bool `json:"keep_keys,omitempty"`
 }
+
+// MaxAlsoRevoked is the largest length of Operation.AlsoRevoked.
+const MaxAlsoRevoked = 10_000
 
 // RevokedKeyPair is a key pair that was revoked because its own certificate is compromised.
 type RevokedKeyPair struct {
@@ -368,8 +377,8 @@ type RevokedKeyPair struct {
 	Node    string `json:"node,omitempty"` // set if other nodes have their own key pairs of the version
 }
 
-// RevokedCertificate is a revoked certificate. If its key is compromised, it also lists the
-// consequences for others with the same public key.
+// RevokedCertificate is a revoked certificate. It also lists the consequences for its series of renewals
+// and, if its key is compromised, for others with the same public key.
 type RevokedCertificate struct {
 	Serial        string   `json:"serial"`
 	Subject       string   `json:"subject"`
@@ -379,7 +388,7 @@ type RevokedCertificate struct {
 	StillValid    []string `json:"still_valid,omitempty"`  // serial numbers of those that are still valid
 	Principal     string   `json:"principal,omitempty"`    // who can still log in with the key
 	Successors    []string `json:"successors,omitempty"`   // serial numbers of valid renewals with other keys
-	OtherValid    []string `json:"other_valid,omitempty"`  // serial numbers of its holder's other valid certificates, such as its predecessor
+	OtherValid    []string `json:"other_valid,omitempty"`  // serial numbers of the other valid certificates in its series
 }
 
 // ReleaseCertificates ends the hold of certificates of one issuer.

@@ -54,9 +54,11 @@ type Operation struct {
 	Confirmed        *Reached             `json:"confirmed,omitempty"`
 	Nodes            []NodeOutcome        `json:"nodes,omitzero"`
 	StillTrusting    []Dependent          `json:"consumers_still_trusting,omitzero"`
-	BlastRadius      *BlastRadius         `json:"blast_radius,omitempty"` // plan only
-	Loss             *Loss                `json:"loss,omitempty"`         // node remove: what is lost with the node's key pairs
-	Revoked          []RevokedCertificate `json:"revoked,omitempty"`      // cert revoke: the first hundred certificates
+	BlastRadius      *BlastRadius         `json:"blast_radius,omitempty"`       // plan only
+	Loss             *Loss                `json:"loss,omitempty"`               // node remove: what is lost with the node's key pairs
+	Revoked          []RevokedCertificate `json:"revoked,omitempty"`            // cert revoke: the first hundred certificates
+	AlsoRevoked      []string             `json:"also_revoked,omitempty"`       // cert revoke: the serial numbers that it covers besides the selected ones, up to MaxAlsoRevoked
+	AlsoRevokedCount int                  `json:"also_revoked_count,omitempty"` // cert revoke: the number of those
 	WaitsFor         []Blocker            `json:"waits_for,omitempty"`
 	Effects          []string             `json:"effects,omitempty"`  // plan only: one sentence each
 	Warnings         []string             `json:"warnings,omitempty"` // consequences that the caller may not have intended, one sentence each

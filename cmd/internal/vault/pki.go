@@ -7,6 +7,7 @@ import (
 	"encoding/asn1"
 	"encoding/base64"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -236,7 +237,7 @@ func (c *call) revoke() error {
 	if err := c.checkFields(); err != nil {
 		return err
 	}
-	in := wire.RevokeCertificates{Issuer: c.target, Reason: lifecycle.Unspecified}
+	in := wire.RevokeCertificates{Issuer: c.target, Reason: lifecycle.Unspecified, Exact: true} // Vault revokes one certificate
 	serial, err := parseSerial(cmp.Or(serial, serialOf(certificate)))
 	switch {
 	case certificate != "" && (err != nil || !c.isStored(serial, certificate)):
@@ -247,6 +248,10 @@ func (c *call) revoke() error {
 		in.Serials = []string{serial}
 	}
 	at, err := c.commit(wire.PathRevokeCertificates, in)
+	if refused, ok := errors.AsType[*wire.Error](err); ok && refused.MayNeedNewerServer() {
+		in.Exact = false // the leader is not upgraded yet, and covers no series
+		at, err = c.commit(wire.PathRevokeCertificates, in)
+	}
 	if hasCode(err, wire.CertificateRevoked) && serial != "" { // in Vault, a repeated revocation succeeds
 		if cert, failed := c.certificate(serial); failed == nil && cert.Status == "revoked" && cert.Revocation != nil {
 			at, err = cert.Revocation.At, nil

@@ -64,6 +64,9 @@ func revokeCertificatesOf(s *cmdutil.Session, person string, report *wire.Operat
 	for _, issuer := range output.SortedKeys(serials) {
 		for batch := range slices.Chunk(serials[issuer], personBatch) {
 			op, err := s.Conn.RevokeCertificates(s.Ctx, wire.RevokeCertificates{Issuer: issuer, Serials: batch, Reason: lifecycle.AffiliationChanged}, opts...)
+			if wire.CodeOf(err) == wire.CertificateRevoked { // by an earlier batch with the same series
+				continue
+			}
 			if err != nil {
 				return incomplete(err)
 			}

@@ -46,16 +46,19 @@ type bulk struct {
 	Requests   []string       `json:"requests,omitempty"`
 	Warnings   []string       `json:"warnings,omitempty"` // what the selection does not cover, or why a revocation is not on a CRL
 
-	// AlsoRevoked is set only in a plan. It lists certificates outside the selection that have the
-	// public key of a compromised one.
-	AlsoRevoked []string `json:"also_revoked,omitempty"`
+	// AlsoRevoked lists the certificates outside the selection that the revocation covers; see alsoRevoked.
+	// AlsoRevokedCount is larger than its length if the responses could not list them all.
+	AlsoRevoked      []string `json:"also_revoked,omitempty"`
+	AlsoRevokedCount int      `json:"also_revoked_count,omitempty"`
 
+	others    alsoRevoked
 	serials   map[string][]string // by issuer
 	seen      map[string]bool
 	hasCA     bool
 	awaitsCRL bool // the command stopped waiting for a CRL
-	hold      bool // certificates on hold are left out
-	spares    bool // leaves out CA and OCSP responder certificates unless the caller names their profile
+	reason    lifecycle.Reason
+	ended     map[string][]*wire.Certificate // by issuer; see noteEnded
+	spares    bool                           // leaves out CA and OCSP responder certificates unless the caller names their profile
 	// sparesNodes does the same for the nodes' TLS certificates, even with --ca-cert. A node whose key
 	// is reported as compromised gets no other certificate.
 	sparesNodes bool
@@ -68,10 +71,16 @@ func (b *bulk) add(c *wire.Certificate) {
 		return
 	}
 	b.seen[id] = true
-	if c.Status != "good" && (c.Status != wire.CertificateOnHold || b.hold) {
+	if c.Status != "good" && (c.Status != wire.CertificateOnHold || b.reason == lifecycle.CertificateHold) {
 		b.Skipped[c.Status]++
+		b.noteEnded(c)
 		return
 	}
+	b.include(c)
+}
+
+// include selects a certificate, unless it is one of the cluster's own and was not asked for.
+func (b *bulk) include(c *wire.Certificate) {
 	if b.spares && (c.CA || c.Profile == lifecycle.ProfileCA || c.Profile == lifecycle.ProfileOCSP) || b.sparesNodes && lifecycle.IsNodeTLS(c.Profile, c.Requester) {
 		b.Skipped["profile "+c.Profile]++
 		if len(b.Spared) < sampleSize {
@@ -117,12 +126,14 @@ func wantsBulk(s *cmdutil.Session) (bool, error) {
 func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates) error {
 	s.NoTimeout()
 	b := &bulk{Plan: s.Bool("plan"), Skipped: map[string]int{}, Issuers: map[string]int{}, Nodes: map[string]int{}, Requesters: map[string]int{}, Profiles: map[string]int{},
-		Sample: []string{}, serials: map[string][]string{}, seen: map[string]bool{}, hold: in.Reason == lifecycle.CertificateHold}
+		Sample: []string{}, serials: map[string][]string{}, seen: map[string]bool{}, ended: map[string][]*wire.Certificate{}, reason: in.Reason}
 	var err error
 	b.sparesNodes = s.String("profile") == ""
 	b.spares = b.sparesNodes && !s.Bool("ca-cert")
 	if s.String("file") != "" {
-		err = listedIn(s, c, b)
+		if err = listedIn(s, c, b); err == nil {
+			err = selectEnded(s, c, in, b)
+		}
 	} else {
 		err = filtered(s, c, b)
 	}
@@ -143,6 +154,7 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 		b.Warnings = append(b.Warnings, "the command would fail: "+cause)
 	}
 	in.CA, in.KeepKeys = b.hasCA, in.Reason.IsCompromise()
+	in.Exact = selectsWhatRenewalsCorrect(s)
 	if b.Plan {
 		if err := planBatches(s, c, in, b); err != nil {
 			return err
@@ -159,7 +171,15 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	return errors.Join(showBulk(s, b), err)
 }
 
+// selectsWhatRenewalsCorrect reports whether a filter selects by something that the renewal of a
+// certificate does not share with it. The good services are renewed first, and must keep their certificates.
+func selectsWhatRenewalsCorrect(s *cmdutil.Session) bool {
+	return s.String("source") != "" || s.String("node") != "" || s.String("expires-before") != ""
+}
+
 func showBulk(s *cmdutil.Session, b *bulk) error {
+	b.others.remove(b.serials)
+	b.AlsoRevoked, b.AlsoRevokedCount = output.SortedKeys(b.others.serials), b.others.count()
 	v := output.View{Value: b, Names: b.Requests, Summary: bulkSummary(s, b)}
 	if b.Plan {
 		v.AddField("plan", "nothing was changed")
@@ -179,10 +199,8 @@ func showBulk(s *cmdutil.Session, b *bulk) error {
 		for _, c := range b.Sample {
 			v.AddField("for example", c)
 		}
-		if len(b.AlsoRevoked) > 0 {
-			v.AddField("would also revoke", "same public key: "+strings.Join(b.AlsoRevoked, " "))
-		}
 	}
+	b.others.describe(&v, b.Plan)
 	for _, w := range b.Warnings {
 		v.AddField("warning", w)
 	}
@@ -330,31 +348,17 @@ func planBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificate
 	}
 	progress := s.StartProgress("checking the revocation")
 	defer progress.Stop()
-	sameKey, others := map[string]bool{}, otherValid{}
 	for _, issuer := range output.SortedKeys(b.serials) {
 		for batch := range slices.Chunk(b.serials[issuer], size) {
 			in.Issuer, in.Serials = issuer, batch
-			op, err := requestRevocation(s, c, in, client.Plan())
+			op, err := cmdutil.RevokeCertificates(s.Ctx, c, in, client.Plan())
 			if err != nil {
 				return err
 			}
-			others.add(op)
+			b.others.add(op)
 			b.Warnings = cmdutil.MergeWarnings(b.Warnings, op.Warnings)
-			for _, cert := range op.Revoked {
-				for _, serial := range cert.AlsoRevoked {
-					sameKey[serial] = true
-				}
-			}
 		}
 	}
-	for _, selected := range b.serials {
-		for _, serial := range selected {
-			delete(sameKey, serial)
-		}
-	}
-	b.AlsoRevoked = output.SortedKeys(sameKey)
-	others.remove(b.serials)
-	b.Warnings = append(b.Warnings, others.warnings(in.Reason)...)
 	return nil
 }
 
@@ -364,7 +368,6 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 	base := cmp.Or(s.RequestID(), client.NewRequestID())
 	var waiting error
 	var committed []*wire.Operation
-	others := otherValid{}
 	progress := s.StartProgress("revoking certificates")
 	defer progress.Stop()
 	progress.SetTotal(int64(b.Count))
@@ -378,7 +381,7 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 			in.Issuer, in.Serials = issuer, batch
 			op, err := sendRevocation(s, c, in, client.WithRequestID(id))
 			progress.Advance(int64(len(batch)))
-			if wire.CodeOf(err) == wire.CertificateRevoked && in.Reason.IsCompromise() { // by an earlier batch with the same public keys
+			if wire.CodeOf(err) == wire.CertificateRevoked { // by an earlier batch with the same series or public keys
 				b.Revoked += len(batch)
 				continue
 			}
@@ -396,17 +399,15 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 				continue
 			}
 			b.Revoked += len(batch)
-			others.add(op)
+			b.others.add(op)
 			b.Warnings = cmdutil.MergeWarnings(b.Warnings, op.Warnings)
-			op.Revoked = nil // saves memory
+			op.Revoked, op.AlsoRevoked = nil, nil // saves memory
 			committed = append(committed, op)
 			if visible := progress.Setf("revoking certificates: %d of %d", b.Revoked, b.Count); !visible {
 				s.Receiptf("revoked %d of %d", b.Revoked, b.Count)
 			}
 		}
 	}
-	others.remove(b.serials)
-	b.Warnings = append(b.Warnings, others.warnings(in.Reason)...)
 	progress.Setf("waiting for the CRLs")
 	for _, op := range committed {
 		err := operation.AwaitCRL(s, op)

@@ -41,6 +41,14 @@ func (g *registry) handle(w http.ResponseWriter, r *http.Request) {
 	serial, one := strings.CutPrefix(r.URL.Path, wire.PathCertificates+"/")
 	switch {
 	case r.URL.Query().Has(wire.QueryPlan):
+		var in wire.RevokeCertificates
+		if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
+			panic(err)
+		}
+		if !slices.ContainsFunc(in.Serials, func(s string) bool { return g.rows[s].Status != wire.Revoked }) {
+			clitest.RespondError(wire.CertificateRevoked)(w)
+			return
+		}
 		clitest.Respond(w, wire.Operation{Verb: "cert revoke", Plan: true})
 	case r.Method == http.MethodPost:
 		var in wire.RevokeCertificates

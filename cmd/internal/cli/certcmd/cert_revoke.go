@@ -1,10 +1,8 @@
 package certcmd
 
 import (
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -28,33 +26,20 @@ func finishNaming(s *cmdutil.Session, sel selection, op *wire.Operation, err err
 		v := operation.Result(s, op)
 		sel.completeSummary(v.Summary, op)
 		sel.describe(&v, op.Key)
-		for _, c := range op.Revoked {
-			revokedPairs(&v, &c, op.Plan)
-		}
-		others := otherValid{}
+		var others alsoRevoked
 		others.add(op)
-		for _, warning := range others.warnings(op.Reason) {
-			v.AddField("warning", warning)
-			v.Summary.Warn(warning)
+		others.describe(&v, op.Plan)
+		for _, c := range op.Revoked {
+			revokedPairs(&v, &c)
 		}
 		return v
 	})
 }
 
-// revokedPairs says which other certificates have the same compromised public key.
-func revokedPairs(v *output.View, c *wire.RevokedCertificate, plan bool) {
-	label := "revoked with it"
-	if plan {
-		label = "would also revoke"
-	}
-	if len(c.AlsoRevoked) > 0 {
-		v.AddField(label, "same public key: "+strings.Join(c.AlsoRevoked, " "))
-	}
+// revokedPairs says what still uses a compromised public key.
+func revokedPairs(v *output.View, c *wire.RevokedCertificate) {
 	if len(c.StillValid) > 0 {
 		v.AddField("still valid", "same public key: "+compromiseCommand(c.StillValid))
-	}
-	if len(c.Successors) > 0 {
-		v.AddField("still valid", "renewed to other keys; if a thief may have done that: "+compromiseCommand(c.Successors))
 	}
 	if c.Principal != "" {
 		v.AddField("still logs in", fmt.Sprintf("%s, with the same key: chancery principal revoke %s", c.Principal, c.Principal))
@@ -69,6 +54,12 @@ func newCmdCertRevoke() *cmdutil.Command {
 		Description: `
 			Select certificates with arguments, with --file, or with filters such as --issuer. Only
 			a revocation with the reason certificateHold can be undone.
+
+			A revocation also covers the certificate's earlier and later renewals, so that their
+			holder is locked out. To revoke one certificate only, use the reason superseded. After
+			a keyCompromise, a renewal to a new key stays valid if a credential obtained it, or if
+			it predates --invalid-since. The filters --source, --node and --expires-before cover
+			only the certificates that they match.
 
 			If an argument is the CA, code or timestamp certificate of one of the cluster's keys, a
 			compromise also revokes that key pair, as key revoke does. This requires the permission
@@ -148,27 +139,16 @@ func revokeCerts(s *cmdutil.Session) error {
 	return finishNaming(s, sel, op, err)
 }
 
-// requestRevocation omits KeepKeys for a server that does not know it. While the cluster has such a
-// node, a certificate's revocation revokes no key pair.
-func requestRevocation(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, opts ...client.Option) (*wire.Operation, error) {
-	op, err := c.RevokeCertificates(s.Ctx, in, opts...)
-	if refused, ok := errors.AsType[*wire.Error](err); ok && in.KeepKeys && refused.MayNeedNewerServer() {
-		in.KeepKeys = false
-		return c.RevokeCertificates(s.Ctx, in, opts...)
-	}
-	return op, err
-}
-
 // sendRevocation revokes certificates. If that revokes a key pair, or a node makes timestamps under
 // one of them, it waits until no node can sign with it.
 func sendRevocation(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, more ...client.Option) (*wire.Operation, error) {
-	op, err := requestRevocation(s, c, in, append(s.ChangeOptions(), more...)...)
+	op, err := cmdutil.RevokeCertificates(s.Ctx, c, in, append(s.ChangeOptions(), more...)...)
 	if err != nil || op.Plan || op.Fenced == nil || op.Has(wire.Fenced) {
 		return op, err
 	}
 	last, err := operation.Follow(s, c, op, wire.Fenced)
 	if last != nil {
-		last.Revoked = op.Revoked
+		last.Revoked, last.AlsoRevoked, last.AlsoRevokedCount = op.Revoked, op.AlsoRevoked, op.AlsoRevokedCount
 		last.Warnings = cmdutil.MergeWarnings(op.Warnings, last.Warnings)
 	}
 	return last, err
@@ -176,9 +156,11 @@ func sendRevocation(s *cmdutil.Session, c *client.Client, in wire.RevokeCertific
 
 func newCmdCertRelease() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "release",
-		Args:     "SERIAL|FILE...",
-		Summary:  "reinstate certificates that were revoked with certificateHold",
+		Name:    "release",
+		Args:    "SERIAL|FILE...",
+		Summary: "reinstate certificates that were revoked with certificateHold",
+		Description: `
+			The renewals that were put on hold together with a certificate are reinstated too.`,
 		Examples: []string{"chancery cert release db.pem --comment 'false alarm'"},
 		Flags: []cmdutil.Flag{
 			serialIssuerFlag(),

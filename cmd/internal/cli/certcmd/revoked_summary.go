@@ -79,18 +79,8 @@ func (sel selection) completeSummary(summary *output.Summary, op *wire.Operation
 		}
 	}
 	for _, c := range op.Revoked {
-		if len(c.AlsoRevoked) > 0 {
-			verb := "Also revoked"
-			if op.Plan {
-				verb = "Would also revoke"
-			}
-			summary.Note(fmt.Sprintf("%s %s with the same public key: %s", verb, output.Count(len(c.AlsoRevoked), "certificate"), shortList(c.AlsoRevoked)))
-		}
 		if len(c.StillValid) > 0 {
 			summary.Warn("Other certificates with the same public key are still valid: " + compromiseCommand(c.StillValid))
-		}
-		if len(c.Successors) > 0 {
-			summary.Warn("Its renewals with other keys are still valid. If a thief may have requested them: " + compromiseCommand(c.Successors))
 		}
 		if c.Principal != "" {
 			summary.Warn(fmt.Sprintf("The principal %s still logs in with the same key: chancery principal revoke %s", c.Principal, c.Principal))
@@ -111,9 +101,6 @@ func bulkSummary(s *cmdutil.Session, b *bulk) *output.Summary {
 		summary.AddField("Requesters", listChoices(output.SortedKeys(b.Requesters)))
 		for _, c := range b.Sample {
 			summary.AddField("For example", c)
-		}
-		if len(b.AlsoRevoked) > 0 {
-			summary.Note("Would also revoke those with the same public key: " + listChoices(b.AlsoRevoked))
 		}
 	case b.Count == 0:
 		summary.Status, summary.Sentence = output.Info, "No certificate was revoked."

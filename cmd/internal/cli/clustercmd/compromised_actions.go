@@ -143,7 +143,8 @@ func (in *incident) certificateActions() (actions []action) {
 func (in *incident) revokeSerials(issuer string, serials []string, reason lifecycle.Reason) (warnings []string, err error) {
 	var last *wire.Operation
 	for batch := range slices.Chunk(serials, certificateBatch) {
-		op, err := in.c.RevokeCertificates(in.s.Ctx, wire.RevokeCertificates{Issuer: issuer, Serials: batch, Reason: reason, InvalidityAt: in.since, Comment: in.comment(), CA: true})
+		op, err := cmdutil.RevokeCertificates(in.s.Ctx, in.c, wire.RevokeCertificates{Issuer: issuer, Serials: batch, Reason: reason,
+			InvalidityAt: in.since, Comment: in.comment(), CA: true, Exact: true})
 		switch {
 		case wire.CodeOf(err) == wire.CertificateRevoked: // along with another certificate of the same key
 		case err != nil:

@@ -1,0 +1,69 @@
+package certcmd
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// A file can list a certificate that has expired or is already revoked. Revoking it still has an effect if
+// its series has valid members, or if it reports the key as compromised. Only the cluster can tell.
+
+// noteEnded remembers a skipped certificate whose revocation may have such an effect.
+func (b *bulk) noteEnded(c *wire.Certificate) {
+	hasRenewals := c.Replaces != "" || c.ReplacedBy != ""
+	if b.reason.IsCompromise() || (hasRenewals && b.reason != lifecycle.Superseded) {
+		b.ended[c.Issuer] = append(b.ended[c.Issuer], c)
+	}
+}
+
+// selectEnded adds those of the remembered certificates whose revocation has an effect.
+func selectEnded(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, b *bulk) error {
+	in.CA = true // include leaves them out if they are not meant
+	for _, issuer := range output.SortedKeys(b.ended) {
+		in.Issuer = issuer
+		for batch := range slices.Chunk(b.ended[issuer], describedBatch) {
+			effective, err := findEffective(s, c, in, batch)
+			if err != nil {
+				return err
+			}
+			for _, cert := range effective {
+				if b.Skipped[cert.Status]--; b.Skipped[cert.Status] == 0 {
+					delete(b.Skipped, cert.Status)
+				}
+				b.include(cert)
+			}
+		}
+	}
+	return nil
+}
+
+// findEffective plans the revocation of certs, and bisects them unless it would change nothing. That
+// takes one request for each batch of a command that is being repeated.
+func findEffective(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, certs []*wire.Certificate) ([]*wire.Certificate, error) {
+	in.Serials = nil
+	for _, cert := range certs {
+		in.Serials = append(in.Serials, cert.Serial)
+	}
+	_, err := c.RevokeCertificates(s.Ctx, in, client.Plan())
+	code := wire.CodeOf(err)
+	refusedForOne := code == wire.CertificateExpired || code == wire.Denied // such as an archived one
+	switch {
+	case code == wire.CertificateRevoked, refusedForOne && len(certs) == 1:
+		return nil, nil
+	case err != nil && !refusedForOne:
+		return nil, err
+	case len(certs) == 1:
+		return certs, nil
+	}
+	first, err := findEffective(s, c, in, certs[:len(certs)/2])
+	if err != nil {
+		return nil, err
+	}
+	second, err := findEffective(s, c, in, certs[len(certs)/2:])
+	return slices.Concat(first, second), err
+}
