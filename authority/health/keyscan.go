@@ -87,7 +87,9 @@ func (c Cluster) ScanKeys() KeyScan {
 	// A status takes findings until it is full, so critical ones come first.
 	scan.found = append(scan.found, warnings...)
 	notices.run(AboutConsumers, notices.leakedCertificates)
-	scan.notices = notices.found
+	surviving, survivingNotices := c.survivingRenewals()
+	scan.found = append(scan.found, surviving...)
+	scan.notices = append(notices.found, survivingNotices...)
 	return scan
 }
 

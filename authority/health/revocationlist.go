@@ -32,6 +32,8 @@ type RevocationLists struct {
 	slots sync.Map // of *listSlot, by listID
 
 	overdue atomic.Pointer[overduePosition] // earlier entries of its epoch are older than leakGrace; may be nil
+
+	survivors survivorSearch
 }
 
 type overduePosition struct{ epoch, index uint64 }
