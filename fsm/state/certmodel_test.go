@@ -386,7 +386,7 @@ func (l *certLaw) gathered(before, after *state.View, c *command.GatherRevocatio
 				row.State = lifecycle.CertHeld
 			}
 			rows[r.Item.Serial] = row
-			if r.Item.Reason.IsCompromise() {
+			if aboutKey(&row, r.Item.Reason) {
 				l.along(rows, &row, r.Item.Reason, after.Clock())
 			}
 		}
@@ -416,11 +416,28 @@ func (l *certLaw) along(rows map[lifecycle.Serial]lifecycle.Certificate, of *lif
 func (l *certLaw) compromised() map[string]bool {
 	out := map[string]bool{}
 	for _, c := range l.rows {
-		if c.Revocation != nil && c.Revocation.Reason.IsCompromise() {
+		if c.Revocation != nil && aboutKey(c, c.Revocation.Reason) {
 			out[string(c.SPKIHash)] = true
 		}
 	}
 	return out
+}
+
+// aboutKey reports whether a reason concerns the certificate's own key, and not only its issuer.
+func aboutKey(c *lifecycle.Certificate, reason lifecycle.Reason) bool {
+	mayBeCA := c.Profile == lifecycle.ProfileCA || len(c.SPKIHash) == 0
+	return reason == lifecycle.KeyCompromise || (mayBeCA && reason.IsCompromise())
+}
+
+// compromiseRank orders the reasons that can replace each other.
+func compromiseRank(c *lifecycle.Certificate, reason lifecycle.Reason) int {
+	switch {
+	case aboutKey(c, reason):
+		return 2
+	case reason.IsCompromise():
+		return 1
+	}
+	return 0
 }
 
 // judged is what becomes of a request to revoke a certificate.
@@ -436,7 +453,7 @@ func judged(moved, known bool, clock lifecycle.Instant, c *lifecycle.Certificate
 		return ""
 	case reason == lifecycle.CertificateHold:
 		return state.CertificateRevoked
-	case c.State == lifecycle.CertRevoked && (!reason.IsCompromise() || c.Revocation.Reason.IsCompromise()):
+	case c.State == lifecycle.CertRevoked && compromiseRank(c, reason) <= compromiseRank(c, c.Revocation.Reason):
 		return state.CertificateRevoked
 	}
 	return ""
@@ -588,7 +605,7 @@ func (l *certLaw) indexes(r state.Reader) {
 		if c.IntentAt != 0 { // the others were refused at once, and say nothing about the owner of a key
 			want[fmt.Sprintf("%s %x", state.TableCertKeys, string(c.SPKIHash)+key)]++
 		}
-		if c.Revocation != nil && c.Revocation.Reason.IsCompromise() && len(c.SPKIHash) > 0 {
+		if c.Revocation != nil && aboutKey(&c, c.Revocation.Reason) && len(c.SPKIHash) > 0 {
 			want[fmt.Sprintf("%s %x", state.TableCertKeys, string(c.SPKIHash)+string(make([]byte, len(key))))] = 1
 		}
 		if c.State == lifecycle.CertIntent {

@@ -58,7 +58,7 @@ func (x *tx) checkNotCompromised(name string, spkiHash, mark []byte, serials []l
 			return refuse(KeyReused, name, "the public key has more than %d certificates: make a new key pair", maxKeyCerts)
 		}
 	}
-	because, found := whyCompromised(mark, serials, x.certificate)
+	because, found := x.whyCompromised(mark, serials, x.certificate)
 	if found {
 		return refuse(KeyCompromised, name, "%s: make a new key pair", because)
 	}
@@ -69,7 +69,7 @@ func (x *tx) checkNotCompromised(name string, spkiHash, mark []byte, serials []l
 }
 
 // whyCompromised returns why a public key counts as compromised.
-func whyCompromised(mark []byte, serials []lifecycle.Serial, read func(lifecycle.Serial) *lifecycle.Certificate) (because string, found bool) {
+func (r rows) whyCompromised(mark []byte, serials []lifecycle.Serial, read func(lifecycle.Serial) *lifecycle.Certificate) (because string, found bool) {
 	if len(mark) > 0 {
 		if mark[0] != keyCompromised {
 			return "", false
@@ -77,7 +77,7 @@ func whyCompromised(mark []byte, serials []lifecycle.Serial, read func(lifecycle
 		return "the public key was reported as compromised", true
 	}
 	for _, s := range serials {
-		if c := read(s); c != nil && c.Revocation != nil && c.Revocation.Reason.IsCompromise() && !c.Revocation.Scope.Limited() {
+		if c := read(s); c != nil && c.Revocation != nil && r.blocksKey(c, c.Revocation.Reason) && !c.Revocation.Scope.Limited() {
 			return fmt.Sprintf("the public key is that of certificate %s, which was revoked at %s (%s)", s, c.Revocation.At, c.Revocation.Reason), true
 		}
 	}
@@ -90,7 +90,7 @@ func (v *View) Compromised(spkiHash []byte) (because string, err error) {
 	err = v.cold(func(r Reader) error {
 		var failed error
 		mark, serials := keyRows(r, spkiHash, maxKeyCerts)
-		because, _ = whyCompromised(mark, serials, func(s lifecycle.Serial) (c *lifecycle.Certificate) {
+		because, _ = v.whyCompromised(mark, serials, func(s lifecycle.Serial) (c *lifecycle.Certificate) {
 			if failed == nil {
 				c, failed = v.readCertificate(r, s)
 			}
@@ -112,7 +112,7 @@ func (x *tx) compromisedCert(spkiHash string) bool {
 		return false
 	}
 	mark, serials := keyRows(x.cold, raw, maxKeyCerts)
-	_, found := whyCompromised(mark, serials, x.certificate)
+	_, found := x.whyCompromised(mark, serials, x.certificate)
 	return found
 }
 

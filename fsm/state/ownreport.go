@@ -26,6 +26,20 @@ func ReportsKey(reason lifecycle.Reason, isCA bool) bool {
 
 func isCA(c *lifecycle.Certificate) bool { return c.CA || c.Profile == lifecycle.ProfileCA }
 
+// blocksKey reports whether revoking c for a reason also revokes and blocks its public key. For SSH, any
+// compromise does, because a KRL has no reasons.
+func (r rows) blocksKey(c *lifecycle.Certificate, reason lifecycle.Reason) bool {
+	if r.Cluster().Format < command.Format10 || c.SSH() || len(c.SPKIHash) == 0 {
+		return reason.IsCompromise()
+	}
+	return ReportsKey(reason, isCA(c))
+}
+
+// addsKeyReport reports whether a reason blocks the key of a certificate whose earlier revocation did not.
+func (r rows) addsKeyReport(c *lifecycle.Certificate, reason lifecycle.Reason) bool {
+	return c.Revocation != nil && c.Revocation.Reason.IsCompromise() && !r.blocksKey(c, c.Revocation.Reason) && r.blocksKey(c, reason)
+}
+
 // OwnReport returns a report of one of the key pair's own certificates, or nil. Other certificates with
 // its public key do not count, because anyone can get a public key certified.
 func (v *View) OwnReport(i *lifecycle.Instance) (report *OwnReport, err error) {

@@ -16,10 +16,16 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 	ban := &lifecycle.Certificate{Issuer: w.Key, Requester: c.Requester, Person: c.Person, SPKIHash: c.KeyHash, Revocation: &r}
 
 	var o Outcome
+	blocksKey := w.Reason.IsCompromise()
 	serial, _ := lifecycle.SerialOf(c.ID.Serial.Bytes()) // no row has the zero serial
 	switch row := x.certificate(serial); {
 	case row != nil && cmp.Or(c.ID.KID, row.IssuerKID) == row.IssuerKID:
-		if merged, changed := mergeRevocations(row.Revocation, r); changed {
+		merged, changed := mergeRevocations(row.Revocation, r)
+		if x.addsKeyReport(row, r.Reason) {
+			merged.Reason, changed = r.Reason, true
+		}
+		blocksKey = x.blocksKey(row, w.Reason)
+		if changed {
 			if row.Revocation != nil {
 				row.Revocation.At = merged.At // putRevocation keeps this date
 			}
@@ -39,7 +45,7 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 	default:
 		o = x.reapplyToUntracked(c, r)
 	}
-	if w.Reason.IsCompromise() {
+	if blocksKey {
 		x.revokeKeyOf(ban, string(c.ID.Serial))
 		if o.OK() && w.Partial && len(ban.SPKIHash) == 0 {
 			return appliedWithCaveat("the certificate is revoked, but an older release did not record its public key: to ban the key, revoke the certificate's file again")

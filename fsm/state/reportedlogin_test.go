@@ -118,3 +118,15 @@ func TestEarlierLoginReportAppliesFromFormat10(t *testing.T) {
 	p.wantBlocked("web-01", stolen, true)
 	p.wantBlocked("web-02", other, false)
 }
+
+func TestKeyCompromiseFollowsCACompromise(t *testing.T) {
+	p := newPKI(t)
+	f := p.giveLogin("web-01")
+	p.ok(revokeCert(lifecycle.CACompromise, f.serial))
+	if why, err := p.l.View().Compromised(hash32(f.spki)); why != "" || err != nil {
+		t.Errorf("a report about the issuer has blocked the key: %s, %v", why, err)
+	}
+	p.ok(revokeCert(lifecycle.KeyCompromise, f.serial))
+	p.wantBlocked("web-01", f, true)
+	p.refused(state.KeyCompromised, p.again(f, "web-01"))
+}
