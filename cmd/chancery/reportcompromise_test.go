@@ -335,7 +335,7 @@ func TestReportCompromiseWithImportedParent(t *testing.T) {
 	method := byCommand("issuer create $PARENT --file $PARENT.key --public-key $PARENT.pem --crl $CRL --no-escrow" + ownedByPKI)
 	method.plan = nil // the cluster cannot check the CRL of a CA that does not exist yet
 	r := &reportCase{
-		reportRow:     reportRow{method: method.after(saveParentWithCRL), caller: byAdmin, want: uncertified},
+		reportRow:     reportRow{method: method.after(saveParentWithCRL), caller: byAdmin, want: stopped},
 		reportCluster: startReportCluster(t, 1),
 		kind:          externalCA,
 	}
