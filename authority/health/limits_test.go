@@ -6,6 +6,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // resignedRoot issues a certificate for web.corp.test, and then limits the root to a domain.
@@ -19,5 +20,16 @@ func resignedRoot(domain string) func(*world) {
 			w.t.Fatal(err)
 		}
 		w.do(&command.BindCACert{Issuer: pkitest.RootName, Version: 1, Node: w.nodes[0], DER: der, Subject: template.Subject.CommonName})
+	}
+}
+
+// narrowedSettings gives an issuer a limit that its certificate lacks, in a cluster of some format.
+func narrowedSettings(format uint64, name lifecycle.KeyID) func(*world) {
+	return func(w *world) {
+		w.pki = pkitest.NewPKIWithFormat(w.t, format, 3)
+		w.Ledger, w.nodes = w.pki.Ledger, w.pki.Nodes
+		terms := w.View().Issuer(name).IssuerTerms
+		terms.Names.PermittedDNS = []string{"web.corp.test"}
+		w.do(&command.SetIssuer{Issuer: name, Terms: terms})
 	}
 }

@@ -129,6 +129,7 @@ const (
 	codeCertificatesLate          Code = "certificates_late"
 	codeCertificatesExpired       Code = "certificates_expired"
 	codeCertificatesOutsideLimits Code = "certificates_outside_limits"
+	codeLimitsNotEnforced         Code = "limits_not_enforced"
 	codeRenewalsUnknown           Code = "renewals_unknown"
 
 	codeLeakedCertificateTrusted Code = "leaked_certificate_trusted"

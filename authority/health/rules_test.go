@@ -366,6 +366,8 @@ var ruleCases = []ruleCase{
 	{"certificates_expired", warns(certificates, "", "may still be served (1): web.test"), stoppedReplica(168)},
 	{"certificates_outside_limits", warns(issuer, "corp", "which permit only other.test"), resignedRoot("other.test")},
 	{"certificates_outside_limits", nil, resignedRoot("corp.test")},
+	{"limits_not_enforced", warns(issuer, "corp", "any DNS names, not only web.corp.test"), narrowedSettings(command.Format9, "corp")},
+	{"limits_not_enforced", nil, narrowedSettings(command.Format10, "corp")},
 	{"renewals_unknown", warns(certificates, "", "could not read the certificates"), unreadableCertificates},
 	{"profile_invalid", warns(certificates, "vpn", "chancery profile set vpn --file -"), setProfile(func(t *lifecycle.ProfileTerms) { t.Names = nil })},
 	{"profile_invalid", nil, setProfile(func(*lifecycle.ProfileTerms) {})},
@@ -397,6 +399,10 @@ var ruleCases = []ruleCase{
 	{"team_root", warns(principals, "root", "trust lead"), addLead("ro*")},
 	{"team_root", nil, addLead("corp")},
 	{"team_ca_unconfined", warns(principals, "corp", "any DNS names, IP addresses, URIs, email addresses, purposes"), addLead("corp")},
+	{"team_ca_unconfined", warns(principals, "corp", "any IP addresses, URIs"), func(w *world) {
+		narrowedSettings(command.Format10, "corp")(w)
+		addLead("corp")(w)
+	}},
 	{"team_ca_unconfined", nil, addLead("*")},
 	{"team_holds_key", warns(principals, "pay-ca", "lead, who is not an admin of all keys, chose the escrow key"), escrowChosenBy("lead")},
 	{"team_holds_key", nil, escrowChosenBy(ledgertest.Admin)},

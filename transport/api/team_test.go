@@ -337,7 +337,7 @@ func TestAdminIsWarnedAboutATeamsReach(t *testing.T) {
 		{"principal.add", "", wire.AddPrincipal{Name: "pay-api", Add: true, Roles: []string{"signer:ci"}}, "lacks the role signer:ci"},
 		{"principal.add", "", wire.AddPrincipal{Name: "pay-api", Replace: true, Roles: []string{"signer:ext"}, JWTs: []string{"i sub=pay"}}, "lacks the role signer:ext"},
 		{"principal.add", "", wire.AddPrincipal{Name: "late", JWTs: []string{"i sub=pay"}}, "team account pay-api"},
-		{"issuer.set", "pay-sub", wire.IssuerTerms{ExtendedUsage: &[]string{"serverAuth"}}, "chancery key rotate pay-sub"},
+		{"issuer.set", "pay-sub", wire.IssuerTerms{ExtendedUsage: &[]string{"serverAuth"}}, ""},
 		{"profile.set", "mesh", fmt.Sprintf(mesh, ""), "extended_usage"},
 		{"profile.set", "mesh", fmt.Sprintf(mesh, `"extended_usage":["serverAuth"],`), ""},
 	} {
