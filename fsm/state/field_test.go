@@ -181,7 +181,7 @@ var fieldTable = []struct {
 	{command.LoadedSet{}, falseReport, "Key Digest KIDs"},
 	{command.ConfirmationItem{}, falseReport, "Consumer Instance Set Proven Weak AlgorithmOf Report"},
 	{lifecycle.VerifierReport{}, falseReport, "Files Lists RejectedCAs Probe CoversSiblings Endpoints"},
-	{lifecycle.ProbedEndpoint{}, falseReport, "Target Result Valid AcceptsForgery HasControl AddedIndex RemovedIndex WasAlone Untestable"},
+	{lifecycle.ProbedEndpoint{}, falseReport, "Target Result Valid AcceptsForgery HasControl AddedIndex RemovedIndex WasAlone Untestable Resumption"},
 	{lifecycle.LoadedList{}, falseReport, "KID Number Index"},
 	{lifecycle.ProbeResult{}, falseReport, "Inconclusive Accepted Rejected RefusedKeys Withdrawn HasRejected"},
 	{lifecycle.ProbedSample{}, falseReport, "KID Index NotAfter Serial At Test CoversBefore MissingSince"},
