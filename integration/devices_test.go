@@ -195,7 +195,7 @@ func (d device) certificates(c *lab) {
 	env := []string{"CHANCERY_ADDRS=" + c.nodes[0].api + "," + c.nodes[1].api, "CHANCERY_CA=" + c.path("ca.pem"),
 		"CHANCERY_CERT=" + c.path("admin", "admin.crt"), "CHANCERY_CERT_KEY=" + c.path("admin", "admin.key")}
 	must(t, env, "issuer", "create", "web", "--owner", "pki@example.com", "--reason", "test")
-	for _, name := range []string{"good", "bad"} { // one of a day or less names no CRL
+	for _, name := range []string{"good", "bad"} {
 		eventually(t, time.Minute, "a certificate", func() string {
 			if r := run(t, env, "cert", "issue", "--issuer", "web", "--profile", "server", "--ttl", "48h", "--dns", name+".example.com", "--out", at(name+".pem"), "--key-out", at(name+".key")); r.code != 0 {
 				return r.stderr

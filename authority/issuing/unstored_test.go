@@ -242,7 +242,6 @@ func TestStoredDespiteProfile(t *testing.T) {
 	} {
 		f := buildUnstored(t)
 		order := f.order(newKey(t), "a.corp.test")
-		order.TTL = 3 * lifecycle.Day // shorter certificates have no revocation URLs
 		prepare(f, &order)
 		is, retried := f.mustIssue(order), f.mustIssue(order)
 		if row, err := f.ledger.View().Certificate(is.Serial); row == nil || is.Unstored || !retried.Replayed {

@@ -22,10 +22,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// ShortLife is how long a certificate may live without revocation: it expires before most
-// verifiers would ask (RFC 9608).
-const ShortLife = lifecycle.Day
-
 // Draft is a certificate before its CA has signed it.
 type Draft struct {
 	TBS       []byte            // what the CA signs
@@ -322,11 +318,10 @@ var (
 // revocation.
 func (ca *CA) setRevocation(t *x509.Certificate, p *lifecycle.ProfileTerms) {
 	t.IssuingCertificateURL = ca.Links.CA
-	short := t.NotAfter.Sub(t.NotBefore) <= time.Duration(ShortLife+p.Backdate)*time.Millisecond && !clientOnly(t) && p.CA == nil
 	switch {
 	case p.OCSPNoCheck:
 		t.ExtraExtensions = append(t.ExtraExtensions, pkix.Extension{Id: oidOCSPNoCheck, Value: derNull})
-	case p.NoRevocation || short:
+	case p.NoRevocation:
 		t.ExtraExtensions = append(t.ExtraExtensions, pkix.Extension{Id: oidNoRevAvail, Value: derNull})
 	default:
 		t.OCSPServer = ca.Links.OCSP
@@ -334,12 +329,6 @@ func (ca *CA) setRevocation(t *x509.Certificate, p *lifecycle.ProfileTerms) {
 			t.ExtraExtensions = append(t.ExtraExtensions, CRLPoint(ca.Links.CRL))
 		}
 	}
-}
-
-// clientOnly reports whether only servers will verify the certificate. Those that check
-// revocation reject certificates without an address for it, however short their life.
-func clientOnly(t *x509.Certificate) bool {
-	return slices.Contains(t.ExtKeyUsage, x509.ExtKeyUsageClientAuth) && !slices.Contains(t.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }
 
 // keyID returns the subject key identifier: the leftmost 160 bits of the SHA-256 of the

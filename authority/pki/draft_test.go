@@ -68,18 +68,21 @@ func opensslVerifies(t *testing.T, root, issuing, leaf *x509.Certificate) {
 	}
 }
 
-// TestShortLived are told that there is no revocation, and where to ask they are not.
-func TestShortLived(t *testing.T) {
+func TestOnlyTheProfileOmitsRevocationURLs(t *testing.T) {
 	ca := newRoot(t, lifecycle.ES256).issuing(t, lifecycle.ES256, nil)
-	for ttl, short := range map[lifecycle.Milliseconds]bool{lifecycle.Hour: true, lifecycle.Day: true, 25 * lifecycle.Hour: false} {
-		d, err := ca.Draft(Order{Request: request(t, keyOf(t, KeyEd25519), "", Names{URIs: []string{"spiffe://corp.test/web"}}),
-			Requester: operator, Profile: Builtin("workload"), Serial: serial(t), Now: now, TTL: ttl})
-		if err != nil {
-			t.Fatal(err)
-		}
-		c := ca.sign(t, d)
-		if has(c, oidNoRevAvail) != short || (len(c.OCSPServer) == 0) != short || (len(c.CRLDistributionPoints) == 0) != short {
-			t.Errorf("%s: noRevAvail %t, OCSP %v, CRL %v", ttl, has(c, oidNoRevAvail), c.OCSPServer, c.CRLDistributionPoints)
+	for _, noRevocation := range []bool{false, true} {
+		terms := Builtin("workload").Terms
+		terms.NoRevocation = noRevocation
+		for _, ttl := range []lifecycle.Milliseconds{lifecycle.Hour, lifecycle.Day, 25 * lifecycle.Hour} {
+			d, err := ca.Draft(Order{Request: request(t, keyOf(t, KeyEd25519), "", Names{URIs: []string{"spiffe://corp.test/web"}}),
+				Requester: operator, Profile: NewProfile("workload", 0, terms), Serial: serial(t), Now: now, TTL: ttl})
+			if err != nil {
+				t.Fatal(err)
+			}
+			c := ca.sign(t, d)
+			if has(c, oidNoRevAvail) != noRevocation || (len(c.OCSPServer) == 0) != noRevocation || (len(c.CRLDistributionPoints) == 0) != noRevocation {
+				t.Errorf("%s, no_revocation %t: noRevAvail %t, OCSP %v, CRL %v", ttl, noRevocation, has(c, oidNoRevAvail), c.OCSPServer, c.CRLDistributionPoints)
+			}
 		}
 	}
 }
@@ -95,19 +98,6 @@ func TestOneCRLPoint(t *testing.T) {
 	rest, err := asn1.Unmarshal(e.Value, &points)
 	if err != nil || len(rest) > 0 || len(points) != 1 || len(points[0].Name.Full) != 2 || string(points[0].Name.Full[1].Bytes) != "http://b.test/1.crl" {
 		t.Errorf("%x: %+v, %v", e.Value, points, err)
-	}
-}
-
-// TestShortClients name where to ask however short they live: servers that check
-// revocation refuse them else.
-func TestShortClients(t *testing.T) {
-	ca := newRoot(t, lifecycle.ES256).issuing(t, lifecycle.ES256, nil)
-	d, err := ca.Draft(Order{Request: request(t, keyOf(t, KeyP256), "alice", Names{}), Requester: operator, Profile: Builtin("client"), Serial: serial(t), Now: now, TTL: lifecycle.Hour})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if c := ca.sign(t, d); has(c, oidNoRevAvail) || len(c.OCSPServer) == 0 || len(c.CRLDistributionPoints) == 0 {
-		t.Errorf("noRevAvail %t, OCSP %v, CRL %v", has(c, oidNoRevAvail), c.OCSPServer, c.CRLDistributionPoints)
 	}
 }
 

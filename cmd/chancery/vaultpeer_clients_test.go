@@ -94,7 +94,7 @@ var vaultRequests = []struct {
 	{`POST pki/issue/web {"common_name":"WEB01.corp.test"}`, 200, "names: [WEB01.corp.test], [web01.corp.test]; subject: CN=WEB01.corp.test, CN=web01.corp.test", "Names are normalized."},
 	{`POST pki/issue/web {"common_name":"bücher.corp.test"}`, 200, "subject: CN=bücher.corp.test, CN=xn--bcher-kva.corp.test", "Names are normalized."},
 	{`POST pki/issue/web {"common_name":"*.corp.test"}`, 200, "status: 200, 400", "A profile must allow wildcards explicitly."},
-	{`POST pki/issue/web {"common_name":"a.corp.test","ttl":"24h"}`, 200, "has CRL URL: true, false", "A short-lived server certificate has noRevAvail."},
+	{request: `POST pki/issue/web {"common_name":"a.corp.test","ttl":"24h"}`, status: 200},
 	{`POST pki/issue/web {"common_name":"a.corp.test","ttl":"30s"}`, 200, "status: 200, 400", "The minimum lifetime is a minute."},
 	{`POST pki/sign-verbatim {"csr":$csr}`, 200, "status: 200, 405", "Every certificate needs a profile."},
 	{`POST pki/root/sign-intermediate {"csr":$csr,"common_name":"sub"}`, 200, "status: 200, 405", "The route has no role to select a CA profile."},

@@ -28,7 +28,7 @@ var profileTexts = map[string]string{
 	"common_name":      "Where the common name comes from. `none` (the default) omits it, `first` uses the first DNS name, and `request` lets the requester choose.",
 	"names":            "Rules that list the names and other values that each user or service may request. Chancery uses only the first rule that matches the requester.",
 	"names_optional":   "Allow certificates without a subject alternative name.",
-	"no_revocation":    "Omit the CRL and OCSP URLs, and add the `noRevAvail` extension (RFC 9608). Certificates that are valid for 24 hours or less get this treatment automatically, except CA certificates and those that are only for client authentication.",
+	"no_revocation":    "Omit the CRL and OCSP URLs, and add the `noRevAvail` extension (RFC 9608). No [test certificate](verifiers.md#revocation-urls) stands for such a certificate.",
 	"ocsp_no_check":    "Tell clients not to check an OCSP responder's own certificate for revocation (RFC 6960, section 4.2.2.2.1).",
 	"store":            "Set to `false` to issue certificates without storing them in the cluster. The default is `true`.",
 	"subject":          "[Subject attributes](#subjects) that are added to every certificate, such as `O=Example`.",

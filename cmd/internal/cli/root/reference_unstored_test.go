@@ -22,7 +22,7 @@ func writeUnstoredSection(b *strings.Builder) {
 	writeParagraph(b, "### What you give up")
 	markdownTable(b, []string{"Feature", "With `store = false`"}, [][]string{
 		{"Stopping issuance", "After a revocation or restriction, an unreachable node can keep issuing until its [lease](../guarantees.md#leases-and-fences) expires, even with a strict key."},
-		{"Revocation", "An admin or operator must pass the certificate's file. An X.509 certificate of 24 hours or less usually has no CRL address, so most verifiers never notice."},
+		{"Revocation", "An admin or operator must pass the certificate's file."},
 		{"Key compromise", "`keyCompromise` blocks the key, but you must revoke its other X.509 certificates one by one. For SSH, an operator's report puts the key on the KRL."},
 		{"OCSP and `cert status`", "The status is `unknown` unless the certificate is revoked. The certificate has no OCSP address."},
 		{"Lists, reports and plans", "They omit unstored certificates, and warn that they are incomplete. There is no expiry warning."},
