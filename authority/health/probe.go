@@ -46,6 +46,23 @@ func missesSample(e lifecycle.ProbedEndpoint) bool {
 	return slices.ContainsFunc(e.Result.Rejected, func(s lifecycle.ProbedSample) bool { return s.MissingSince != 0 })
 }
 
+// hasLostUnexpiredSample reports whether an endpoint no longer repeats its rejection of an unexpired
+// certificate, or of a later one. unrepeatedTests misses that if a newer revocation was never tested.
+func (p *problems) hasLostUnexpiredSample(e lifecycle.ProbedEndpoint) bool {
+	isLost := func(s lifecycle.ProbedSample) bool { return s.MissingSince != 0 && p.Now >= s.MissingSince }
+	return slices.ContainsFunc(e.Result.Rejected, func(s lifecycle.ProbedSample) bool {
+		standsForIt := func(other lifecycle.ProbedSample) bool {
+			return !isLost(other) && other.KID == s.KID && (other.Index == 0 || other.Index >= s.Index)
+		}
+		if s.Test || slices.ContainsFunc(e.Result.Rejected, standsForIt) {
+			return false
+		}
+		serial, _ := lifecycle.ParseSerial(s.Serial) // no row has the zero serial
+		cert, err := p.View.Certificate(serial)
+		return err == nil && cert != nil && cert.Revocation != nil && p.Now <= cert.NotAfter
+	})
+}
+
 func (p *problems) probes(c *lifecycle.Consumer, unrepeated func() map[machineID]bool) {
 	var failing, keeping, outdated []*lifecycle.Confirmation
 	hasRejected := false
@@ -61,7 +78,10 @@ func (p *problems) probes(c *lifecycle.Consumer, unrepeated func() map[machineID
 		if len(probe.Withdrawn) > 0 {
 			keeping = append(keeping, row)
 		}
-		if slices.ContainsFunc(row.Report.Endpoints, missesSample) && unrepeated()[machineID{c.Name, row.Key, row.Instance}] {
+		isOutdated := func(e lifecycle.ProbedEndpoint) bool {
+			return missesSample(e) && (p.hasLostUnexpiredSample(e) || unrepeated()[machineID{c.Name, row.Key, row.Instance}])
+		}
+		if slices.ContainsFunc(row.Report.Endpoints, isOutdated) {
 			outdated = append(outdated, row)
 		}
 		hasRejected = hasRejected || probe.HasRejected || len(probe.Rejected) > 0

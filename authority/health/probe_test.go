@@ -30,6 +30,16 @@ func testedEdge(isMissing bool, age time.Duration) func(*world) {
 	}
 }
 
+func TestLostSampleBeforeAnUntestedRevocation(t *testing.T) {
+	w := newWorld(t)
+	testedEdge(true, 0)(w)
+	w.pki.Revoke(w.pki.IssueClient(0, "later.test").Serial(), lifecycle.Superseded)
+	notices := health.Cluster{View: w.View(), Now: w.Clock().At()}.ProbeNotices()
+	if len(notices) != 1 || notices[0].Code != "consumer_test_outdated" {
+		t.Errorf("got %+v, want consumer_test_outdated", notices)
+	}
+}
+
 // unprobed reports only files, for a consumer that is registered with or without --no-probe.
 func unprobed(noProbe bool) func(*world) {
 	return func(w *world) {
