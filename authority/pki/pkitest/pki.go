@@ -163,6 +163,17 @@ func (p *PKI) Issue(node int, host string) *Leaf {
 	return l
 }
 
+// Renew is Issue for a successor with a new key, which the key of old alone has obtained.
+func (p *PKI) Renew(node int, old *Leaf) *Leaf {
+	p.t.Helper()
+	l := p.Corp[node].Issue(p.t, old.Cert.DNSNames[0], nil)
+	it := p.item("", p.Corp[node], CorpName, l.Cert, "server")
+	it.Replaces, it.ByCertificate = new(serialIn(p.t, old.Cert)), true
+	serial := p.announce(p.Nodes[node], it)
+	p.each(p.Ledger.Must(p.t, &command.RecordIssued{Node: p.Nodes[node], Items: []command.IssuedItem{{Serial: serial, DER: l.Cert.Raw}}}).Groups)
+	return l
+}
+
 // IssueClient is Issue for a certificate that cannot authenticate a server.
 func (p *PKI) IssueClient(node int, host string) *Leaf {
 	p.t.Helper()
@@ -299,6 +310,11 @@ func (p *PKI) intent(ca *CA, issuer lifecycle.KeyID, node lifecycle.NodeID, cert
 // somebody else.
 func (p *PKI) intentFor(instance string, ca *CA, issuer lifecycle.KeyID, node lifecycle.NodeID, cert *x509.Certificate, profile string) lifecycle.Serial {
 	p.t.Helper()
+	return p.announce(node, p.item(instance, ca, issuer, cert, profile))
+}
+
+func (p *PKI) item(instance string, ca *CA, issuer lifecycle.KeyID, cert *x509.Certificate, profile string) command.IssueItem {
+	p.t.Helper()
 	s := serialIn(p.t, cert)
 	hash := func(b []byte) []byte {
 		sum := sha256.Sum256(b)
@@ -309,11 +325,15 @@ func (p *PKI) intentFor(instance string, ca *CA, issuer lifecycle.KeyID, node li
 	if profile == "server" || profile == "client" {
 		requester = requesterName
 	}
-	it := command.IssueItem{Serial: s, Issuer: issuer, Version: 1, KID: ca.KID, Profile: profile, ProfileHash: hash([]byte(profile)),
+	return command.IssueItem{Serial: s, Issuer: issuer, Version: 1, KID: ca.KID, Profile: profile, ProfileHash: hash([]byte(profile)),
 		TBSHash: hash(cert.RawTBSCertificate), SPKIHash: hash(cert.RawSubjectPublicKeyInfo), Subject: cert.Subject.CommonName, DNS: cert.DNSNames,
 		NotBefore: instant(cert.NotBefore), NotAfter: instant(cert.NotAfter), DeadlineAt: p.Ledger.Clock().At().Add(lifecycle.Minute), Requester: requester, Instance: instance}
+}
+
+func (p *PKI) announce(node lifecycle.NodeID, it command.IssueItem) lifecycle.Serial {
+	p.t.Helper()
 	p.each(p.Ledger.Must(p.t, &command.IssueIntents{Node: node, Items: []command.IssueItem{it}}).Groups)
-	return s
+	return it.Serial
 }
 
 func serialIn(t testing.TB, cert *x509.Certificate) lifecycle.Serial {
