@@ -59,12 +59,13 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 		if ca := v.CACertByKID(c.IssuerKID); ca != nil {
 			w.IssuerSubject = ca.Subject
 		}
-		if r := c.Revocation; r != nil && r.Reason.IsCompromise() && len(c.SPKIHash) > 0 {
+		compromised := c.Revocation != nil && v.BlocksKey(c, c.Revocation.Reason)
+		if compromised && len(c.SPKIHash) > 0 {
 			if err := w.sameKey(v); err != nil {
 				return nil, err
 			}
 		}
-		w.addSeries(series[i], v.Clock())
+		w.addSeries(series[i], compromised, v.Clock())
 		if isCACertificate(c) {
 			if w.CAWarning, err = remainingCAWarning(v, c.SPKIHash); err != nil {
 				return nil, err
@@ -76,11 +77,10 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 }
 
 // addSeries says what has become of the other members of the certificate's series.
-func (w *RevokedCertificate) addSeries(series []*lifecycle.Certificate, now lifecycle.Instant) {
+func (w *RevokedCertificate) addSeries(series []*lifecycle.Certificate, compromised bool, now lifecycle.Instant) {
 	if w.Revocation == nil {
 		return
 	}
-	compromised := w.Revocation.Reason.IsCompromise()
 	for _, c := range series[max(0, len(series)-maxSameKey):] {
 		sameKey := bytes.Equal(c.SPKIHash, w.SPKIHash)
 		switch {
@@ -97,7 +97,8 @@ func (w *RevokedCertificate) addSeries(series []*lifecycle.Certificate, now life
 
 // sameKey finds what else belongs to the same public key.
 func (w *RevokedCertificate) sameKey(v *state.View) error {
-	if p := v.PrincipalByCert(fmt.Sprintf("%x", w.SPKIHash)); p != nil && p.RevokedAt == 0 {
+	hash := fmt.Sprintf("%x", w.SPKIHash)
+	if p := v.PrincipalByCert(hash); p != nil && p.RevokedAt == 0 && !v.KeyBlocked(p, lifecycle.ClientCertSource(hash)) {
 		w.Principal = p.Name
 	}
 	page, err := v.FindCertificates(state.CertQuery{SPKIHash: w.SPKIHash, Limit: maxSameKey})

@@ -2,6 +2,7 @@ package authority
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 
@@ -50,7 +51,21 @@ func batchable(v *state.View, cmd *command.Command) *command.RevocationRequest {
 	if !ok || cmd.Header.Person != "" || v.Cluster().Format < command.MinFormat(command.KindGatherRevocations) {
 		return nil
 	}
-	return c.AsRequest(&cmd.Header)
+	r := c.AsRequest(&cmd.Header)
+	if r == nil || reportsLogin(v, r.Item) {
+		return nil
+	}
+	return r
+}
+
+// reportsLogin reports whether an item may block a login. Its response lists what the entry's fence stops,
+// so it needs an entry of its own.
+func reportsLogin(v *state.View, it command.RevokeItem) bool {
+	if !it.Reason.IsCompromise() {
+		return false
+	}
+	row, err := v.Certificate(it.Serial)
+	return err != nil || (row != nil && v.PrincipalByCert(hex.EncodeToString(row.SPKIHash)) != nil)
 }
 
 // proposeRevocations proposes one entry for many requests. Each had its own dry run, and

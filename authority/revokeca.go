@@ -11,30 +11,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// checkStopsCA refuses to report a CA key of the cluster as compromised through a certificate whose
-// revocation would leave that key in use. It does so even for a caller who may revoke the key: whoever
-// revokes a cross-certificate may not mean to end the root.
-func checkStopsCA(v *state.View, id lifecycle.UntrackedID, spkiHash []byte, scope lifecycle.CompromiseScope) error {
-	ca := v.CAByPublicKey(spkiHash)
-	if ca == nil || v.CAKeyDistrustedAt(ca) != 0 || v.Clock() > ca.NotAfter {
-		return nil
-	}
-	links, err := v.CALinks(ca)
-	if err != nil {
-		return err
-	}
-	for _, link := range links {
-		own := link.Own()
-		// Apply also revokes the recorded certificates that have the same public key.
-		revokedAlong := own.Record != nil && len(own.Record.SPKIHash) > 0 && !scope.Limited()
-		if link.Kind == state.LinkCurrent && (own.ID == id || revokedAlong) {
-			return nil
-		}
-	}
-	return Refuse(state.Invalid, hint.RevokeCAKey(v, ca)+" --reason keyCompromise; if only this certificate must go, use --reason privilegeWithdrawn",
-		"certificate %s is for the key of %s, which has another certificate and would keep signing: nothing was revoked", id.Serial, ca.Issuer)
-}
-
 // remainingCAWarning lists the valid certificates that a CA key of the cluster has left, or returns "".
 func remainingCAWarning(v *state.View, spkiHash []byte) (string, error) {
 	ca := v.CAByPublicKey(spkiHash)

@@ -22,10 +22,6 @@ func (s *Service) RevokeCertificates(ctx context.Context, req Request, issuer st
 type RevokeOptions struct {
 	CA    bool // the caller means to revoke CA certificates
 	Exact bool // the other certificates in each series of renewals stay valid
-
-	// Keys is set if the caller has specified each certificate, and has not selected them with a search.
-	// The compromise of a key pair's own certificate then revokes that key pair, if the caller may.
-	Keys bool
 }
 
 // RevokeCertificatesWith is RevokeCertificates with options.
@@ -47,7 +43,7 @@ func (s *Service) RevokeCertificatesWith(ctx context.Context, req Request, issue
 	if requestedAll(req.Caller.Owner(), found) {
 		verb = access.CertRevokeOwn
 	}
-	keys := keyRevoker{req: req, explicit: opts.Keys}
+	keys := keyRevoker{req: req}
 	r, err := s.change(ctx, req.of("cert.revoke"), verb, lifecycle.KeyID(issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := checkIssuer(issuer, serials, found); err != nil {
 			return nil, nil, err
@@ -76,9 +72,6 @@ func prepareRevokeItems(v *state.View, principal string, items []command.RevokeI
 		items[i].Series = coversSeries(v, items[i].Reason, opts.Exact)
 		if items[i].Reason.IsCompromise() {
 			items[i].Scope, err = compromiseScope(v, principal, rows[i])
-		}
-		if row := rows[i]; err == nil && items[i].Reason.IsCompromise() && isCACertificate(row) {
-			err = checkStopsCA(v, idOf(row), row.SPKIHash, items[i].Scope)
 		}
 	}
 	return err

@@ -153,8 +153,7 @@ func revokesKeyPair(revocations []command.Revoke, key lifecycle.KeyID, version u
 // A keyRevoker decides which of the cluster's key pairs are revoked with a request's certificates. A
 // match of public keys is never enough, because anyone with ssh sign can get a root's key certified.
 type keyRevoker struct {
-	req      Request
-	explicit bool // see RevokeOptions.Keys
+	req Request
 }
 
 func (k keyRevoker) mayRevoke(v *state.View, revoke command.Revoke) bool {

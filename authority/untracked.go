@@ -55,7 +55,6 @@ type CertRevocationSpec struct {
 	InvalidityAt lifecycle.Instant
 	Comment      string
 	CA           bool // the caller means to revoke CA certificates
-	Keys         bool // see RevokeOptions
 	Exact        bool // see RevokeOptions
 }
 
@@ -74,7 +73,7 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 	if spec.InvalidityAt, err = s.checkPastTime("invalidity_at", spec.InvalidityAt); err != nil {
 		return Result{}, err
 	}
-	keys := keyRevoker{req: req, explicit: spec.Keys}
+	keys := keyRevoker{req: req}
 	r, err := s.change(ctx, req.of("cert.revoke"), access.CertRevoke, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
 		rows, untracked, err := sel.resolve(v, spec.Reason.IsCompromise())
 		if err != nil {
@@ -88,9 +87,6 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 			it, err := s.untrackedItem(p, spec)
 			if err == nil && spec.Reason.IsCompromise() {
 				it.Scope, err = untrackedScope(v, req.Caller.Principal, p, it.SPKIHash)
-			}
-			if err == nil && spec.Reason.IsCompromise() && p.isCA() {
-				err = checkStopsCA(v, it.ID, it.SPKIHash, it.Scope)
 			}
 			if err != nil {
 				return nil, nil, err

@@ -75,15 +75,9 @@ func TestCompromiseThroughCrossCertificate(t *testing.T) {
 	c := newRollover(t, 1)
 	c.crossSign("old", "new")
 	cross := c.issue(c.live(), "corp")[2]
-	_, err := c.revoke("ada", lifecycle.KeyCompromise, cross)
-	wantError(t, err, "would keep signing")
-	c.wantIssuance("after the refusal", "corp", state.OK)
-
-	// An older leader accepts the report.
-	serial, _ := lifecycle.SerialOf(cross.SerialNumber.Bytes())
-	c.log.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: serial, Reason: lifecycle.KeyCompromise}}})
+	must(c.revoke("ada", lifecycle.KeyCompromise, cross))
 	c.wantIssuance("after the report", "corp", state.KeyRevoked)
-	_, err = c.CrossSignRoot(t.Context(), c.as("ada"), "old", "new")
+	_, err := c.CrossSignRoot(t.Context(), c.as("ada"), "old", "new")
 	wantError(t, err, "no valid certificate")
 }
 

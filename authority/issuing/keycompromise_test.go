@@ -17,7 +17,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-var reportWithKeys = authority.CertRevocationSpec{Reason: lifecycle.KeyCompromise, CA: true, Keys: true}
+var reportWithKeys = authority.CertRevocationSpec{Reason: lifecycle.KeyCompromise, CA: true}
 
 // newCodeCluster has root, its intermediate corp, the shared code key release, and the code key
 // nightly with a key pair for each node.
@@ -264,11 +264,8 @@ func TestReportOfAnotherCertificateOfCA(t *testing.T) {
 		c.crossSign("old", "new")
 		cross := c.issue(c.live(), "corp")[2]
 		c.addAdmin("bo", "new")
-		for _, caller := range []string{"bo", "ada"} {
-			_, err := c.RevokeSelection(t.Context(), c.as(caller), c.selection(cross), reportWithKeys)
-			wantError(t, err, "would keep signing")
-		}
-		c.wantVersion("old", lifecycle.Active)
+		c.report(c.as("bo"), reportWithKeys, cross)
+		c.wantVersion("old", lifecycle.Compromised)
 	})
 	t.Run("before a move", func(t *testing.T) {
 		c := newRollover(t, 1)
@@ -288,9 +285,8 @@ func TestReportOfAnotherCertificateOfCA(t *testing.T) {
 		c.importCA("root", root, nil)
 		c.importCA("sub", sub, nil)
 		c.recertify("sub", sub, root)
-		_, err := c.RevokeSelection(t.Context(), c.as("ada"), c.selection(sub.Cert), reportWithKeys)
-		wantError(t, err, "would keep signing")
-		c.wantVersion("sub", lifecycle.Active)
+		c.report(c.as("ada"), reportWithKeys, sub.Cert)
+		c.wantVersion("sub", lifecycle.Compromised)
 	})
 }
 

@@ -175,7 +175,7 @@ func TestSSHCertificateForKeyOfClusterOnlyWarns(t *testing.T) {
 	service := authority.New(authority.Config{Ledger: f.ledger, Audit: f.journal, Clock: f.ledger.Clock().Now})
 	for _, principal := range []string{"alice", ledgertest.Admin} {
 		req := authority.Request{Caller: authority.Caller{Principal: principal}, RequestID: newID(f)}
-		r, err := service.RevokeCertificatesWith(ctx, req, "people", items, authority.RevokeOptions{Keys: true})
+		r, err := service.RevokeCertificatesWith(ctx, req, "people", items, authority.RevokeOptions{})
 		if err != nil || len(r.Warnings) != 1 || f.ledger.View().UnrevokedKeyPair(pair.KID) == nil {
 			t.Fatalf("%s got %+v, %v; want a warning and an unrevoked key", principal, r, err)
 		}

@@ -42,7 +42,7 @@ var (
 		return k.describe(r, k.caCertificate(r))
 	}}
 
-	// Its certificate is the cross-certificate, without which the root would keep signing.
+	// Its certificate is the cross-certificate.
 	crossSignedRoot = &subjectKind{"cross-signed root CA", func(r *reportCase) reportSubject {
 		k := r.newKey(issuesCertificate)
 		r.must("issuer create " + k.name + " --root --path-len 0" + ownedByKey)

@@ -104,8 +104,8 @@ var reportRows = []reportRow{
 	{revokeCAFile, byCertOperator, stopped, of(issuingCA, untrackedCA)},
 	{revokeCAFile, byAuditor, refused, of(issuingCA)},
 	{revokeCAFile, byAdmin, refused, of(rootCA, externalCA)}, // no CA of the cluster can list it
-	{revokeCAFile, byAdmin, refused, of(crossSignedRoot)},    // the key would keep signing
-	{revokeCAFile, byCertOperator, refused, of(crossSignedRoot)},
+	{revokeCAFile, byAdmin, stopped, of(crossSignedRoot)},
+	{revokeCAFile, byCertOperator, stopped, of(crossSignedRoot)},
 	{byCommand("cert revoke $SERIAL --reason cACompromise"), byAdmin, stopped, of(issuingCA)},
 	{byCommand("cert revoke $SERIAL --reason superseded"), byAdmin, routine, of(codeKey)},
 	{revokeOneByAPI, byAdmin, stopped, of(codeKey)},

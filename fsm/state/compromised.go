@@ -77,7 +77,7 @@ func (r rows) whyCompromised(mark []byte, serials []lifecycle.Serial, read func(
 		return "the public key was reported as compromised", true
 	}
 	for _, s := range serials {
-		if c := read(s); c != nil && c.Revocation != nil && r.blocksKey(c, c.Revocation.Reason) && !c.Revocation.Scope.Limited() {
+		if c := read(s); c != nil && c.Revocation != nil && r.BlocksKey(c, c.Revocation.Reason) && !c.Revocation.Scope.Limited() {
 			return fmt.Sprintf("the public key is that of certificate %s, which was revoked at %s (%s)", s, c.Revocation.At, c.Revocation.Reason), true
 		}
 	}

@@ -26,9 +26,9 @@ func ReportsKey(reason lifecycle.Reason, isCA bool) bool {
 
 func isCA(c *lifecycle.Certificate) bool { return c.CA || c.Profile == lifecycle.ProfileCA }
 
-// blocksKey reports whether revoking c for a reason also revokes and blocks its public key. For SSH, any
+// BlocksKey reports whether revoking c for a reason also revokes and blocks its public key. For SSH, any
 // compromise does, because a KRL has no reasons.
-func (r rows) blocksKey(c *lifecycle.Certificate, reason lifecycle.Reason) bool {
+func (r rows) BlocksKey(c *lifecycle.Certificate, reason lifecycle.Reason) bool {
 	if r.Cluster().Format < command.Format10 || c.SSH() || len(c.SPKIHash) == 0 {
 		return reason.IsCompromise()
 	}
@@ -37,7 +37,7 @@ func (r rows) blocksKey(c *lifecycle.Certificate, reason lifecycle.Reason) bool 
 
 // addsKeyReport reports whether a reason blocks the key of a certificate whose earlier revocation did not.
 func (r rows) addsKeyReport(c *lifecycle.Certificate, reason lifecycle.Reason) bool {
-	return c.Revocation != nil && c.Revocation.Reason.IsCompromise() && !r.blocksKey(c, c.Revocation.Reason) && r.blocksKey(c, reason)
+	return c.Revocation != nil && c.Revocation.Reason.IsCompromise() && !r.BlocksKey(c, c.Revocation.Reason) && r.BlocksKey(c, reason)
 }
 
 // OwnReport returns a report of one of the key pair's own certificates, or nil. Other certificates with

@@ -24,7 +24,7 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 		if x.addsKeyReport(row, r.Reason) {
 			merged.Reason, changed = r.Reason, true
 		}
-		blocksKey = x.blocksKey(row, w.Reason)
+		blocksKey = x.BlocksKey(row, w.Reason)
 		if changed {
 			if row.Revocation != nil {
 				row.Revocation.At = merged.At // putRevocation keeps this date

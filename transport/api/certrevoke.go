@@ -29,7 +29,7 @@ func (c *call) revokeCertificate(req authority.Request, in *wire.RevokeCertifica
 			Serials: []string{string(imported.ID.Serial)}, Reason: in.Reason, InvalidityAt: in.InvalidityAt, Comment: in.Comment, CA: in.CA})
 	}
 	item := command.RevokeItem{Serial: row.Serial, Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment}
-	return c.revoke(req, string(row.Issuer), []command.RevokeItem{item}, authority.RevokeOptions{CA: in.CA, Keys: true})
+	return c.revoke(req, string(row.Issuer), []command.RevokeItem{item}, authority.RevokeOptions{CA: in.CA})
 }
 
 func (c *call) revokeCertificates(req authority.Request, in *wire.RevokeCertificates) (any, error) {
@@ -39,13 +39,13 @@ func (c *call) revokeCertificates(req authority.Request, in *wire.RevokeCertific
 	}
 	if len(sel.Presented) > 0 {
 		return c.revokeSelection(req, c.selectArchived(sel), authority.CertRevocationSpec{Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment,
-			CA: in.CA, Keys: !in.KeepKeys, Exact: in.Exact})
+			CA: in.CA, Exact: in.Exact})
 	}
 	items := make([]command.RevokeItem, len(sel.Serials))
 	for i, s := range sel.Serials {
 		items[i] = command.RevokeItem{Serial: s, Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment}
 	}
-	return c.revoke(req, in.Issuer, items, authority.RevokeOptions{CA: in.CA, Keys: !in.KeepKeys, Exact: in.Exact})
+	return c.revoke(req, in.Issuer, items, authority.RevokeOptions{CA: in.CA, Exact: in.Exact})
 }
 
 // revoke revokes certificates and describes them in the answer, so that a caller with a wrong
@@ -57,7 +57,7 @@ func (c *call) revoke(req authority.Request, issuer string, items []command.Revo
 	}
 	if sel = c.selectArchived(sel); len(sel.Presented) > 0 {
 		return c.revokeSelection(req, sel, authority.CertRevocationSpec{Reason: items[0].Reason, InvalidityAt: items[0].InvalidityAt, Comment: items[0].Comment,
-			CA: opts.CA, Keys: opts.Keys, Exact: opts.Exact})
+			CA: opts.CA, Exact: opts.Exact})
 	}
 	before := c.Service.View()
 	r, err := c.Service.RevokeCertificatesWith(c.r.Context(), req, issuer, items, opts)
@@ -118,16 +118,14 @@ func (c *call) previewRevokeCertificates(op *wire.Operation, p *planned, body *c
 		result = "put on hold"
 	}
 	p.say("%d of %d selected certificates would be %s", len(serials)-skipped, len(serials), result)
-	return c.previewKeyPairs(op, p, body)
+	return previewStopped(c, op, p, body)
 }
 
-// certsRevoked reports the key pairs that were revoked too, and warns that a compromised key may have
+// certsRevoked reports the key pairs and logins that stop, and warns that a compromised key may have
 // certificates that were not found.
 func (c *call) certsRevoked(op *wire.Operation, done applied) {
 	c.certsPublished(op, done)
-	for _, pair := range keyPairsRevokedBy(done.v, done.outcome) {
-		addRevokedKeyPair(op, done.v, pair)
-	}
+	c.reportStopped(op, done)
 	if !op.Reason.IsCompromise() {
 		return
 	}
@@ -141,6 +139,9 @@ func addRevoked(op *wire.Operation, serial string, g authority.RevokedCertificat
 	w := wire.RevokedCertificate{Serial: serial, Subject: g.Subject, Issuer: string(g.Issuer), IssuerSubject: g.IssuerSubject}
 	w.AlsoRevoked, w.StillValid, w.Principal = serialTexts(g.AlsoRevoked), serialTexts(g.StillValid), g.Principal
 	w.Successors, w.OtherValid = serialTexts(g.Successors), serialTexts(g.OtherValid)
+	if g.Principal != "" {
+		op.Warnings = append(op.Warnings, g.Principal+" can still log in with the key of "+serial+": chancery status shows why, and how to replace the key")
+	}
 	if g.CAWarning != "" && !slices.Contains(op.Warnings, g.CAWarning) {
 		op.Warnings = append(op.Warnings, g.CAWarning)
 	}

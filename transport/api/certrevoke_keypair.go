@@ -147,11 +147,6 @@ func revocationsIn(v *state.View, fence *lifecycle.Fence) (revocations []command
 	return revocations
 }
 
-// previewKeyPairs is previewStopped for cert revoke.
-func (c *call) previewKeyPairs(op *wire.Operation, p *planned, body *command.RevokeCertificates) error {
-	return previewStopped(c, op, p, body)
-}
-
 // warnOfDistrust adds key revoke's warning about the certificates below each CA key that a change
 // revokes. change is nil for a repeated request.
 func (c *call) warnOfDistrust(op *wire.Operation, before *state.View, change command.Body) {

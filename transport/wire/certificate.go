@@ -361,9 +361,8 @@ type RevokeCertificates struct {
 	// something that a renewal corrects, such as the issuing node.
 	Exact bool `json:"exact,omitempty"`
 
-	// KeepKeys revokes only certificates; set it if they are the result of a search. Without it, the
-	// compromise of a key's own CA, code or timestamp certificate also revokes that key pair, if the
-	// caller may revoke it.
+	// KeepKeys has no effect: the compromise of a key's own CA, code or timestamp certificate always
+	// revokes that key pair.
 	KeepKeys bool `json:"keep_keys,omitempty"`
 }
 

@@ -51,7 +51,9 @@ type bulk struct {
 	AlsoRevoked      []string `json:"also_revoked,omitempty"`
 	AlsoRevokedCount int      `json:"also_revoked_count,omitempty"`
 
-	others    alsoRevoked
+	others alsoRevoked
+	stopped
+
 	serials   map[string][]string // by issuer
 	seen      map[string]bool
 	hasCA     bool
@@ -153,7 +155,7 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 		// The plan succeeds, because scripts use it to check that nothing is left to revoke.
 		b.Warnings = append(b.Warnings, "the command would fail: "+cause)
 	}
-	in.CA, in.KeepKeys = b.hasCA, in.Reason.IsCompromise()
+	in.CA = b.hasCA
 	in.Exact = selectsWhatRenewalsCorrect(s)
 	if b.Plan {
 		if err := planBatches(s, c, in, b); err != nil {
@@ -163,6 +165,7 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	}
 	if b.Count > 0 {
 		s.Notef("%s", b.summary(s))
+		noteWhatStops(s, c, in, b)
 		if err := s.Confirm(fmt.Sprintf("This will revoke %s (preview with --plan)", countOf(s, b.Count, "certificate")), fmt.Sprint(b.Count)); err != nil {
 			return err
 		}
@@ -356,6 +359,7 @@ func planBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificate
 				return err
 			}
 			b.others.add(op)
+			b.stopped.add(op)
 			b.Warnings = cmdutil.MergeWarnings(b.Warnings, op.Warnings)
 		}
 	}
@@ -400,6 +404,7 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 			}
 			b.Revoked += len(batch)
 			b.others.add(op)
+			b.stopped.add(op)
 			b.Warnings = cmdutil.MergeWarnings(b.Warnings, op.Warnings)
 			op.Revoked, op.AlsoRevoked = nil, nil // saves memory
 			committed = append(committed, op)

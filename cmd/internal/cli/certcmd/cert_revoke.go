@@ -1,7 +1,6 @@
 package certcmd
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/client"
@@ -41,9 +40,6 @@ func revokedPairs(v *output.View, c *wire.RevokedCertificate) {
 	if len(c.StillValid) > 0 {
 		v.AddField("still valid", "same public key: "+compromiseCommand(c.StillValid))
 	}
-	if c.Principal != "" {
-		v.AddField("still logs in", fmt.Sprintf("%s, with the same key: chancery principal revoke %s", c.Principal, c.Principal))
-	}
 }
 
 func newCmdCertRevoke() *cmdutil.Command {
@@ -61,9 +57,9 @@ func newCmdCertRevoke() *cmdutil.Command {
 			it predates --invalid-since. The filters --source, --node and --expires-before cover
 			only the certificates that they match.
 
-			If an argument is the CA, code or timestamp certificate of one of the cluster's keys, a
-			compromise also revokes that key pair, as key revoke does. This requires the permission
-			to revoke that key. With --file or filters, the command only prints a warning.
+			Reporting the CA, code or timestamp certificate of one of the cluster's keys as
+			compromised also revokes that key pair, as key revoke does. A reported client
+			certificate stops logging in, unless the last admin needs it.
 
 			The command waits until the nodes serve a CRL that lists the revoked certificates. If no
 			running node can sign the CRL, the command prints a warning and succeeds. With

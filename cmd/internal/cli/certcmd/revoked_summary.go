@@ -82,9 +82,6 @@ func (sel selection) completeSummary(summary *output.Summary, op *wire.Operation
 		if len(c.StillValid) > 0 {
 			summary.Warn("Other certificates with the same public key are still valid: " + compromiseCommand(c.StillValid))
 		}
-		if c.Principal != "" {
-			summary.Warn(fmt.Sprintf("The principal %s still logs in with the same key: chancery principal revoke %s", c.Principal, c.Principal))
-		}
 	}
 }
 

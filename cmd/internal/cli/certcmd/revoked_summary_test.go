@@ -32,10 +32,10 @@ func TestRevocationClaimsTheCRLOnlyIfListed(t *testing.T) {
 }
 
 func TestRevocationSummaryKeepsWarnings(t *testing.T) {
-	op := &wire.Operation{Revoked: []wire.RevokedCertificate{{StillValid: []string{"01aa"}, Principal: "alice"}}}
+	op := &wire.Operation{Revoked: []wire.RevokedCertificate{{StillValid: []string{"01aa"}}}}
 	var summary output.Summary
 	selection{}.completeSummary(&summary, op)
-	want := []string{"chancery cert revoke 01aa", "chancery principal revoke alice"}
+	want := []string{"chancery cert revoke 01aa"}
 	if len(summary.Messages) != len(want) {
 		t.Fatalf("messages = %+v, want %d", summary.Messages, len(want))
 	}

@@ -43,7 +43,11 @@ func AwaitCRL(s *cmdutil.Session, op *wire.Operation) error {
 	for op.AwaitsCRL() && (required || !op.Published.Blocked) && ctx.Err() == nil {
 		pause := time.After(crlHold)
 		// An error is retried. A node of an older release rejects this level, for example.
-		if latest, err := s.Conn.Operation(ctx, op.RequestID, client.Wait(wire.Published, crlHold)); err == nil {
+		latest, err := s.Conn.Operation(ctx, op.RequestID, client.Wait(wire.Published, crlHold))
+		if len(op.BlockedLogins) > 0 && wire.CodeOf(err) == wire.Unauthenticated {
+			break // the caller has reported its own certificate
+		}
+		if err == nil {
 			op.Published, op.Next, op.Position = latest.Published, latest.Next, latest.Position
 			op.Confirmed, op.Verifiers, op.StillTrusting = latest.Confirmed, latest.Verifiers, latest.StillTrusting
 			op.Warnings = cmdutil.MergeWarnings(slices.Clone(warnings), latest.Warnings)
