@@ -172,9 +172,9 @@ func (i *Instance) VerifyOnly(v *Version) bool {
 
 // Inheritable reports whether another node that has the key store of a removed one may take
 // over the instance. That is possible if the instance was lost only because its node was
-// removed. v is its version.
+// removed, or is retained. v is its version.
 func (i *Instance) Inheritable(v *Version) bool {
-	needed := i.Revocation == nil || (i.IsRetained() && v.Shared == nil)
+	needed := i.Revocation == nil || i.IsRetained()
 	return i.Condition == Lost && i.KID != "" && needed && !v.Erasing && v.State != Destroyed
 }
 
