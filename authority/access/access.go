@@ -79,6 +79,11 @@ func Decide(p *lifecycle.Principal, verb Verb, key lifecycle.KeyID) Decision {
 	return permission.Advise(p, verb, key)
 }
 
+// Holds reports whether Decide allows the verb, for a filter that needs no explanation.
+func Holds(p *lifecycle.Principal, verb Verb, key lifecycle.KeyID) bool {
+	return permission.Holds(p, verb, key)
+}
+
 // DecideSign is Decide for KeySign with what the key's own policy says; k is nil for a key
 // that is not there.
 func DecideSign(p *lifecycle.Principal, key lifecycle.KeyID, k *lifecycle.Key) Decision {

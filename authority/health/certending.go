@@ -26,12 +26,14 @@ type Endings struct {
 type certificateNames struct {
 	count int
 	first []string
+	all   []Renewal // for Endings.Select
 }
 
-func (n *certificateNames) add(name string) {
+func (n *certificateNames) add(r Renewal) {
 	n.count++
+	n.all = append(n.all, r)
 	if len(n.first) < namesShown {
-		n.first = append(n.first, name)
+		n.first = append(n.first, r.Name)
 	}
 }
 
@@ -54,7 +56,7 @@ func (c Cluster) Endings(ctx context.Context) (found Endings, rows int, err erro
 	for _, r := range late.Items {
 		cert, covered := r.Certificate, false
 		if c.Now > cert.NotAfter {
-			found.expired.add(r.Name)
+			found.expired.add(r)
 			continue
 		}
 		if !r.Imported && compared < maxEndingCompared {
@@ -65,12 +67,25 @@ func (c Cluster) Endings(ctx context.Context) (found Endings, rows int, err erro
 		}
 		switch {
 		case !covered && cert.NotAfter <= until && cert.Late(c.Now):
-			found.unserved.add(r.Name)
+			found.unserved.add(r)
 		case covered || r.Deadline == nil || cert.SSH(): // an X.509 issuer's problems report the others
-			found.others.add(r.Name)
+			found.others.add(r)
 		}
 	}
 	return found, late.Rows, nil
+}
+
+// Select returns the endings of the certificates that are visible.
+func (e Endings) Select(visible func(*lifecycle.Certificate) bool) Endings {
+	selectFrom := func(from certificateNames) (selected certificateNames) {
+		for _, r := range from.all {
+			if visible(r.Certificate) {
+				selected.add(r)
+			}
+		}
+		return selected
+	}
+	return Endings{unserved: selectFrom(e.unserved), others: selectFrom(e.others), expired: selectFrom(e.expired)}
 }
 
 // Expired returns the number of late certificates that have expired.

@@ -109,7 +109,7 @@ func TestExpiringChain(t *testing.T) {
 			if problems, notices := o.expiryFindings("tls"); problems != c.problems || notices != c.notices {
 				t.Errorf("%d problems and %d notices, want %d and %d: %+v", problems, notices, c.problems, c.notices, o.findings("chain_expiring"))
 			}
-			rows, _, err := report.CARenewals(o.View(), o.Clock().At())
+			rows, _, err := report.CARenewals(o.View(), o.Clock().At(), func(lifecycle.KeyID) bool { return true })
 			late := slices.ContainsFunc(rows, func(r report.Renewal) bool { return r.Name == "tls" && r.LateAt <= o.Clock().At() })
 			if err != nil || late != (c.problems+c.notices > 0) {
 				t.Errorf("the renewals disagree with status: %+v, %v", rows, err)

@@ -30,6 +30,9 @@ type RenewalQuery struct {
 	Tokens       []*lifecycle.Token         // those that the caller may see
 	Keys         func(lifecycle.KeyID) bool // selects the keys for confirmations and their own certificates; nil = none
 
+	// Issuers limits CAs to some issuers; nil = all.
+	Issuers func(lifecycle.KeyID) bool
+
 	// maxPerFailingCA bounds the certificates of a failing CA that are read although they expire after
 	// Until. Replaced ones do not count, so that they cannot hide the others. 0 = no bound.
 	maxPerFailingCA int
@@ -69,7 +72,7 @@ func (c Cluster) Renewals(ctx context.Context, q RenewalQuery) (RenewalList, err
 	var caErr, tokenErr, certErr error
 	if q.CAs {
 		var all []report.Renewal
-		all, s.list.CAWarnings, caErr = report.CARenewals(c.View, c.Now)
+		all, s.list.CAWarnings, caErr = report.CARenewals(c.View, c.Now, func(name lifecycle.KeyID) bool { return q.Issuers == nil || q.Issuers(name) })
 		s.addAll(all)
 	}
 	if len(q.Tokens) > 0 {

@@ -60,19 +60,22 @@ func (e CAExpiry) CeremonyDueAt() lifecycle.Instant {
 
 func (e CAExpiry) halfway() lifecycle.Instant { return e.since + (e.Due-e.since)/2 }
 
-// CARenewals returns the roots, and the CA certificates and CRLs that the cluster does not renew.
+// CARenewals returns the roots, and the CA certificates and CRLs that the cluster does not renew, for the
+// issuers that selects accepts.
 // The key pairs of an issuer can yield the same renewal. The warnings report unknown dates.
-func CARenewals(v *state.View, now lifecycle.Instant) (all []Renewal, warnings []string, err error) {
+func CARenewals(v *state.View, now lifecycle.Instant, selects func(lifecycle.KeyID) bool) (all []Renewal, warnings []string, err error) {
 	expiries, err := CAExpiries(v, now)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, e := range expiries {
-		all = append(all, e.Renewal)
+		if selects(lifecycle.KeyID(e.Name)) {
+			all = append(all, e.Renewal)
+		}
 	}
 	for _, ca := range publishedCAs(v, now) {
 		created := v.Version(ca.Issuer, ca.Version).Created.At
-		if ca.IsRoot() && len(ca.EarlierExpiries) == 0 && ca.BoundAt > created.Add(firstCertificateDelay) {
+		if selects(ca.Issuer) && ca.IsRoot() && len(ca.EarlierExpiries) == 0 && ca.BoundAt > created.Add(firstCertificateDelay) {
 			warnings = append(warnings, fmt.Sprintf("copies of root %s from before %s may expire earlier: chancery log list --key %[1]s --kind issuer.certified", ca.Issuer, ca.BoundAt))
 		}
 	}

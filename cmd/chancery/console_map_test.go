@@ -142,20 +142,19 @@ func (b *browser) checkCertificatePages() {
 func (b *browser) checkTeamLead(hiddenKID string) {
 	b.t.Helper()
 	for page, want := range map[string]string{
-		"map": "pay-receipts", "map/corp-root": "Signers 2+", "map/data-ca": "postgres unknown", "renewals?f=all": "api.pay.test",
+		"map": "pay-receipts", "map/corp-root": "Signers 2+", "consumers": "pay-gateway", "renewals?f=all": "api.pay.test",
 		"principals": "pay-api", "principals/pay-api": "pay-receipts", "log?f=all": "pay-receipts was created", "search?q=" + hiddenKID: "Nothing found",
 	} {
 		text := b.shows(page, want, "Your roles may hide")
-		for _, hidden := range []string{"releases", "logins", "cert-manager", "db-operator"} {
+		for _, hidden := range []string{"releases", "logins", "cert-manager", "db-operator", "data-ca", "postgres", "www.web.test"} {
 			if strings.Contains(text, hidden) {
 				b.t.Errorf("%s shows %s to another team's lead:\n%s", page, hidden, text)
 			}
 		}
 	}
-	// A lead may read all consumers, so their pages hide nothing.
 	b.shows("consumers/pay-gateway", "pay-ca trusts revoked")
-	b.shows("overview", "of 5 consumers", "Your roles may hide the tokens and keys of others")
-	b.shows("map/data-ca", "not checked")
+	b.shows("overview", "1 of 1 consumer", "Your roles may hide the tokens, keys and certificates of others")
+	b.shows("map/corp-root", "not checked")
 	b.visit("keys")
 	b.wait("the number of readable keys in the sidebar",
 		`document.querySelector('nav a[href="#/keys"]').textContent === 'Keys' + document.querySelectorAll('main tbody tr').length`)

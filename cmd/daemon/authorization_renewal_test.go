@@ -56,7 +56,7 @@ func (f *tenantFixture) renewalMatrix() matrix {
 				f.setProfile(t, old.profile, `{"subject":["CN=renewal"],"ca":{},"names":[{"requester":"*"}]}`)
 				return f.selfRenew(t, old, pkitest.Key(t))
 			}},
-			{"report.certificates: old keys", allUsers, expect{allowed: anyRole | sessions}, f.reportOldKey()},
+			{"report.certificates: old keys", allUsers, expect{allowed: asOwner | globalRoles | asSession, hidden: asOtherTenant | asOtherSession}, f.reportOldKey()},
 		},
 	}
 }

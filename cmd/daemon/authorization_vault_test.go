@@ -115,7 +115,7 @@ func (f *tenantFixture) vaultMatrix(t *testing.T) matrix {
 		{"pki POST issuer/default/issue/*", allUsers, only(signers), send("POST $t/pki/issuer/default/issue/server", `{"common_name":"$t.test"}`)},
 		{"pki POST revoke", allUsers, only(asOwner | asAdmin | asOperator), revoke("$t")},
 		{"pki POST revoke: through another mount", asOtherTenant | asAdmin, expect{noEffect: asOtherTenant | asAdmin}, revoke("bob")},
-		{"pki GET cert/*", allUsers, only(anyRole | sessions), send("GET $t/pki/cert/$serial", "")},
+		{"pki GET cert/*", allUsers, only(asOwner | globalRoles | asSession), send("GET $t/pki/cert/$serial", "")},
 		{"pki GET ca", allTenants, everyone, send("GET $t/pki/ca", "")},
 		{"pki GET ca/pem", allTenants, everyone, send("GET $t/pki/ca/pem", "")},
 		{"pki GET ca_chain", allTenants, everyone, send("GET $t/pki/ca_chain", "")},

@@ -7,6 +7,7 @@ package permission
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -125,7 +126,7 @@ var rules = map[Verb]rule{
 	ClusterEdit:   {aboutCluster, []lifecycle.Role{lifecycle.Admin}},
 	SnapshotSave:  {aboutCluster, []lifecycle.Role{lifecycle.Admin}},
 
-	ConsumerRead:    {aboutCaller, []lifecycle.Role{lifecycle.Admin, lifecycle.Operator, lifecycle.Approver, lifecycle.Auditor}},
+	ConsumerRead:    {aboutChange, []lifecycle.Role{lifecycle.Admin, lifecycle.Operator, lifecycle.Approver, lifecycle.Auditor}},
 	ConsumerEdit:    {aboutChange, []lifecycle.Role{lifecycle.Admin, lifecycle.Operator}},
 	ConsumerWaive:   {aboutKey, []lifecycle.Role{lifecycle.Admin, lifecycle.Operator}},
 	ConsumerConfirm: {aboutKey, []lifecycle.Role{lifecycle.ConsumerRole}},
@@ -133,7 +134,7 @@ var rules = map[Verb]rule{
 	IssuerEdit:    {aboutKey, []lifecycle.Role{lifecycle.Admin}},
 	IssuerRequest: {aboutKey, []lifecycle.Role{lifecycle.Admin, lifecycle.Operator}},
 	ProfileEdit:   {aboutCluster, []lifecycle.Role{lifecycle.Admin}},
-	CertRead:      {aboutCaller, lifecycle.Roles},
+	CertRead:      {aboutChange, lifecycle.Roles},
 	CertIssueCA:   {aboutKey, []lifecycle.Role{lifecycle.Admin}},
 	CertRevoke:    {aboutKey, []lifecycle.Role{lifecycle.Admin, lifecycle.Operator}},
 	CertRevokeOwn: {aboutCaller, lifecycle.Roles},
@@ -156,6 +157,15 @@ type Decision struct {
 // wording must not change.
 func Decide(p *lifecycle.Principal, verb Verb, key lifecycle.KeyID) Decision {
 	return decide(p, verb, key, func() string { return grantHint(p, "ROLE", key) })
+}
+
+// Holds reports whether Decide allows the verb. It is cheaper, because it does not explain a denial.
+func Holds(p *lifecycle.Principal, verb Verb, key lifecycle.KeyID) bool {
+	if p == nil || p.RevokedAt != 0 {
+		return false
+	}
+	r := rules[verb]
+	return slices.ContainsFunc(p.Grants, func(g lifecycle.Grant) bool { return covers(r, g, key) })
 }
 
 // Advise is Decide with a remedy that fits the verb. Apply must not call it.
@@ -189,10 +199,8 @@ func decide(p *lifecycle.Principal, verb Verb, key lifecycle.KeyID, remedy func(
 	if !ok {
 		return Decision{Why: fmt.Sprintf("unknown verb %q", string(verb))}
 	}
-	for _, g := range p.Grants {
-		if covers(r, g, key) {
-			return Decision{Allowed: true}
-		}
+	if Holds(p, verb, key) {
+		return Decision{Allowed: true}
 	}
 	if key != "" && (r.scope == aboutKey || r.scope == aboutChange) {
 		return Decision{Why: fmt.Sprintf("%s has none of the roles %v on key %q: %s", p.Name, r.roles, string(key), remedy())}

@@ -37,6 +37,9 @@ type CertQuery struct {
 	OtherNames []string // other spellings of Name, any of which may match instead
 
 	RenewalDue lifecycle.Instant // two thirds of its lifetime have passed by then; 0 = any
+
+	// Visible selects the certificates that the caller may read; nil = all. It must read only hot rows.
+	Visible func(*lifecycle.Certificate) bool
 }
 
 // HasName reports whether one of a certificate's names matches the query, or the query has no name.
@@ -113,10 +116,17 @@ func (v *View) FindCertificates(q CertQuery) (page CertPage, err error) {
 			err = v.history(func(h *history) error { return f.searchArchive(h, at) })
 			return page, err
 		}
-		if err != nil || !slices.ContainsFunc(f.prefixes, func(prefix string) bool { return strings.HasPrefix(string(raw), string(f.table)+"\x00"+prefix) }) {
+		if err != nil {
 			return page, ErrCursor
 		}
-		f.from = string(raw[len(f.table)+1:])
+		at, err := v.resolveNameCursor(string(raw))
+		if err != nil {
+			return page, err
+		}
+		if !slices.ContainsFunc(f.prefixes, func(prefix string) bool { return strings.HasPrefix(at, string(f.table)+"\x00"+prefix) }) {
+			return page, ErrCursor
+		}
+		f.from = at[len(f.table)+1:]
 	}
 	err = v.history(func(h *history) error {
 		for _, prefix := range f.prefixes {
@@ -222,7 +232,7 @@ func (f *finder) look(r Reader, key string, b []byte) bool {
 		return false
 	}
 	if len(f.page.Certificates) == f.limit || f.keys == maxIndexLooks || f.rows == maxRowLooks {
-		f.page.Next = base64.RawURLEncoding.EncodeToString([]byte(string(f.table) + "\x00" + key))
+		f.page.Next, f.err = f.cursorAt(r, key)
 		return false
 	}
 	f.keys++
@@ -291,7 +301,8 @@ func (f *finder) fits(c *lifecycle.Certificate) bool {
 		q.To != 0 && c.NotAfter > q.To,
 		q.Late != 0 && !c.Late(q.Late),
 		q.RenewalDue != 0 && q.RenewalDue < lifecycle.RenewAfter(c.NotBefore, c.NotAfter),
-		q.ToRenew && !c.ToRenew():
+		q.ToRenew && !c.ToRenew(),
+		q.Visible != nil && !q.Visible(c):
 		return false
 	}
 	return true

@@ -158,11 +158,13 @@ type API struct {
 	calendar     cached[wire.Calendar] // of the usual time range: consoles ask for it again and again
 	certCounts   cached[certificateCounts]
 	soon         cached[[]dated]
-	keys         transport.Bodies
-	operations   []*route
-	describes    func() ([]byte, error) // the OpenAPI description, made for the first request
-	handler      http.Handler
-	router       *http.ServeMux
+
+	scopedCalendars sync.Map // a *scopedCalendar for each principal that reads only some certificates
+	keys            transport.Bodies
+	operations      []*route
+	describes       func() ([]byte, error) // the OpenAPI description, made for the first request
+	handler         http.Handler
+	router          *http.ServeMux
 
 	memberLists  *transport.Buckets
 	collecting   *memberSlots

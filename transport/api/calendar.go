@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
@@ -18,7 +19,8 @@ const (
 )
 
 func init() {
-	declare(reading[wire.Calendar]("report.certificates", wire.PathCalendar, "On which days certificates end that nobody has renewed yet", (*call).showCalendar, wire.QueryExpires).forConsole())
+	declare(reading[wire.Calendar]("report.certificates", wire.PathCalendar, "On which days certificates end that nobody has renewed yet", (*call).showCalendar, wire.QueryExpires).forConsole().
+		omits("certificates", access.CertRead))
 }
 
 func (c *call) showCalendar() (any, error) {
@@ -31,26 +33,46 @@ func (c *call) showCalendar() (any, error) {
 		return w, err
 	}
 	now := c.now()
-	return c.calendar.get(c, now, func() (wire.Calendar, int, error) { return c.makeCalendar(now.Add(calendarSpan)) })
+	return c.calendarCache().get(c, now, func() (wire.Calendar, int, error) { return c.makeCalendar(now.Add(calendarSpan)) })
+}
+
+// scopedCalendar is the cached calendar of one revision of a principal, and so of its roles.
+type scopedCalendar struct {
+	revision uint64
+	cache    cached[wire.Calendar]
+}
+
+// calendarCache returns the cache of the callers who read the same certificates as this one.
+func (c *call) calendarCache() *cached[wire.Calendar] {
+	scope := c.reads()
+	if scope.allCAs {
+		return &c.calendar
+	}
+	if entry, ok := c.scopedCalendars.Load(scope.principal.Name); ok && entry.(*scopedCalendar).revision == scope.principal.Rev {
+		return &entry.(*scopedCalendar).cache
+	}
+	entry := &scopedCalendar{revision: scope.principal.Rev}
+	c.scopedCalendars.Store(scope.principal.Name, entry)
+	return &entry.cache
 }
 
 // makeCalendar also returns how many rows it has read. A certificate whose chain fails is filed under that
 // date, which may be in the past. Expired certificates are omitted.
 func (c *call) makeCalendar(until lifecycle.Instant) (w wire.Calendar, rows int, err error) {
 	h := c.localHealth(c.snap.View)
-	due, err := h.Renewals(c.r.Context(), health.RenewalQuery{Until: until, CAs: true, Certificates: true})
+	due, err := h.Renewals(c.r.Context(), health.RenewalQuery{Until: until, CAs: true, Issuers: c.reads().issuer, Certificates: true})
 	if err != nil {
 		return w, due.Rows, err
 	}
 	w = wire.Calendar{Until: wire.Time(until), Days: []wire.CalendarDay{}, Position: transport.Position(c.snap.Position()), AsOf: wire.AsTime(c.snap.AsOf)}
-	w.Warnings = slices.Concat(due.Warnings, due.CAWarnings)
+	w.Warnings = slices.Concat(c.roleWarnings(), due.Warnings, due.CAWarnings)
 	for _, r := range due.Items {
 		if r.Certificate == nil {
 			warning := fmt.Sprintf("not counted: the %s of issuer %s expires at %s; %s", r.Kind, r.Name, r.Due, r.Action)
 			if !slices.Contains(w.Warnings, warning) {
 				w.Warnings = append(w.Warnings, warning)
 			}
-		} else if h.Now <= r.Certificate.NotAfter {
+		} else if h.Now <= r.Certificate.NotAfter && c.reads().certificate(r.Certificate) {
 			addToCalendar(&w, r, h.Now)
 		}
 	}

@@ -63,6 +63,7 @@ type call struct {
 	deadlines *health.Validity // see validity
 
 	clients *unregisteredClients // see collectUnregistered
+	scope   *readScope           // see reads
 }
 
 // raw is an answer that is already encoded.

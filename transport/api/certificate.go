@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
@@ -25,7 +26,8 @@ func init() {
 	declare(reading[wire.Certificate]("cert.show", wire.PathCertificate, "A certificate and what became of it", (*call).showCertificate, wire.QueryIssuer).forConsole())
 	declare(reading[wire.List[wire.Certificate]]("issuer.affected", wire.PathAffected, "Certificates that one node's instance signed and that have not ended", (*call).affected, with(paged, wire.QueryNode)...))
 	declare(reading[wire.List[wire.Certificate]]("cert.list", wire.PathCertificates, "Find certificates", (*call).listCertificates,
-		with(paged, wire.QueryIssuer, wire.QueryName, wire.QueryActor, wire.QueryNode, wire.QueryProfile, wire.QueryState, wire.QueryExpires, wire.QueryLasts, wire.QuerySerials, wire.QueryEndsAfter, wire.QueryEndsBefore, wire.QuerySource, wire.QueryPerson)...).forConsole())
+		with(paged, wire.QueryIssuer, wire.QueryName, wire.QueryActor, wire.QueryNode, wire.QueryProfile, wire.QueryState, wire.QueryExpires, wire.QueryLasts, wire.QuerySerials, wire.QueryEndsAfter, wire.QueryEndsBefore, wire.QuerySource, wire.QueryPerson)...).forConsole().
+		omits("certificates", access.CertRead))
 }
 
 func (c *call) issuing() (*issuing.Service, error) {
@@ -171,6 +173,9 @@ func (c *call) showCertificate() (any, error) {
 	if imported != nil {
 		return c.showImported(imported)
 	}
+	if err := c.checkReadsCertificate(row); err != nil {
+		return nil, err
+	}
 	renewal, _ := c.validity().RenewalOf(row) // after an error, it counts as not replaced
 	w := c.certificate(row, renewal)
 	w.Position, w.AsOf = new(transport.Position(c.snap.Position())), wire.AsTime(c.snap.AsOf)
@@ -292,6 +297,9 @@ func (c *call) listCertificates() (any, error) {
 	q := state.CertQuery{Name: c.query.Get(wire.QueryName), Requester: c.query.Get(wire.QueryActor), Issuer: lifecycle.KeyID(c.query.Get(wire.QueryIssuer)),
 		Profile: c.query.Get(wire.QueryProfile), Cursor: c.query.Get(wire.QueryCursor), Limit: min(limit, state.MaxCertPage), Archived: true}
 	q.OtherNames = pki.NormalForms(q.Name)
+	if !c.reads().allCAs {
+		q.Visible = c.reads().certificate
+	}
 	if q.Node, err = c.nodeID(c.query.Get(wire.QueryNode)); err != nil {
 		return nil, err
 	}
@@ -355,7 +363,7 @@ func (c *call) expiredLateWarnings() []string {
 }
 
 // certificatesOf returns the certificates with the requested serial numbers, in the requested
-// order, followed by imported ones. It omits unknown ones.
+// order, followed by imported ones. It omits unknown ones, and those that the caller may not read.
 func (c *call) certificatesOf() (any, error) {
 	if len(c.query) > 1 {
 		return nil, wire.Errorf(wire.Invalid, "%s: name the serials, or filter, not both", wire.QuerySerials)
@@ -369,7 +377,8 @@ func (c *call) certificatesOf() (any, error) {
 		return nil, err
 	}
 	found, err := c.certificatesOrArchived(serials)
-	list, err := c.foundCertificates(state.CertPage{Certificates: slices.DeleteFunc(found, func(row *lifecycle.Certificate) bool { return row == nil })}, err)
+	found = slices.DeleteFunc(found, func(row *lifecycle.Certificate) bool { return row == nil || !c.reads().certificate(row) })
+	list, err := c.foundCertificates(state.CertPage{Certificates: found}, err)
 	list.Items = append(list.Items, imported...)
 	return list, err
 }
@@ -415,6 +424,9 @@ func (c *call) nodeID(name string) (lifecycle.NodeID, error) {
 func (c *call) affected() (any, error) {
 	is, err := c.issuer()
 	if err != nil {
+		return nil, err
+	}
+	if err := c.may(access.CertRead, is.Name); err != nil {
 		return nil, err
 	}
 	node, err := c.nodeID(c.query.Get(wire.QueryNode))

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"encoding/base64"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -27,7 +28,8 @@ func init() {
 			}
 		})).
 		answers(of[wire.ConsumerRegistration]()))
-	declare(reading[wire.ConsumerList]("consumer.list", wire.PathConsumers, "Registered verifiers, and who else fetches keys", (*call).listConsumers, with(paged, wire.QueryKey)...).forConsole())
+	declare(reading[wire.ConsumerList]("consumer.list", wire.PathConsumers, "Registered verifiers, and who else fetches keys", (*call).listConsumers, with(paged, wire.QueryKey)...).forConsole().
+		omits("consumers and their keys", access.ConsumerRead))
 	declare(reading[wire.ConsumerView]("consumer.show", wire.PathConsumer, "A verifier and what its instances have confirmed", (*call).showConsumer).scoped().forConsole())
 	declare(changing("consumer.change", wire.PathConsumer, "Replace what is registered of a verifier", (*call).changeConsumer,
 		effects(func(p *planned, c *command.UpdateConsumer) { consumerEffects(p.say, p.v.Consumer(c.Consumer.Name), c) })).put().answers(of[wire.ConsumerRegistration]()))
@@ -150,9 +152,15 @@ func (c *call) enrolConsumer(in *wire.Enrol) (any, error) {
 
 func (c *call) listConsumers() (any, error) {
 	key := lifecycle.KeyID(c.query.Get(wire.QueryKey))
-	all := c.snap.Consumers()
+	stored := c.snap.Consumers()
 	if key != "" {
-		all = c.snap.ConsumersOf(key)
+		stored = c.snap.ConsumersOf(key)
+	}
+	var all []*lifecycle.Consumer
+	for _, con := range stored {
+		if part := c.reads().consumer(con); part != nil && (key == "" || part.Lists(key)) {
+			all = append(all, part)
+		}
 	}
 	rows, next, err := page(c, all, func(p *lifecycle.Consumer) string { return p.Name })
 	if err != nil {
@@ -169,7 +177,8 @@ func (c *call) listConsumers() (any, error) {
 	l := listOf(c, items, next)
 	out := wire.ConsumerList{Items: l.Items, Next: l.Next, Shadow: []wire.ShadowConsumer{}, Position: l.Position, AsOf: l.AsOf}
 	for _, s := range c.unregistered() {
-		if key == "" || s.Key == string(key) {
+		fetched := cmp.Or(lifecycle.KeyID(s.Key), allKeys) // without a key, it has fetched the keys of all
+		if (key == "" || s.Key == string(key)) && c.reads().consumersOf(fetched) {
 			out.Shadow = append(out.Shadow, s)
 		}
 	}
@@ -183,9 +192,13 @@ func (c *call) showConsumer() (any, error) {
 			return nil, err
 		}
 	}
-	con, err := authority.FindConsumer(c.snap.View, c.name())
+	stored, err := authority.FindConsumer(c.snap.View, c.name())
 	if err != nil {
 		return nil, err
+	}
+	con := c.reads().consumer(stored)
+	if con == nil { // the error of a permission would contain the name of a key
+		return nil, &authority.Denied{Why: fmt.Sprintf("%s has the permission %s on none of the keys of consumer %s: ask its team, or an admin", c.caller.Principal, access.ConsumerRead, stored.Name)}
 	}
 	c.w.Header()["Etag"] = []string{wire.ETag(con.Rev)}
 	accepting := c.stillAccepting()
@@ -212,7 +225,7 @@ func (c *call) consumerView(con *lifecycle.Consumer, accepting *health.Acceptanc
 		w.EnrolmentExpiresAt = wire.Time(con.EnrolExpiresAt)
 	}
 	for _, x := range con.Waivers {
-		if now < x.Until {
+		if now < x.Until && (con.Lists(x.Key) || c.reads().consumersOf(x.Key)) {
 			w.Waivers = append(w.Waivers, wire.Waiver{Key: string(x.Key), Version: x.Version, Gate: x.Gate, Until: wire.Time(x.Until), By: x.By, At: wire.Time(x.At), Comment: x.Comment})
 		}
 	}

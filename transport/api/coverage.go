@@ -32,6 +32,9 @@ func (c *call) roleWarnings() []string {
 	if f == nil || c.holdsForAllKeys(f.permission) {
 		return nil
 	}
+	if issuer := c.query.Get(wire.QueryIssuer); issuer != "" && access.Holds(c.snap.Principal(c.caller.Principal), f.permission, lifecycle.KeyID(issuer)) {
+		return nil
+	}
 	return []string{fmt.Sprintf("your roles may hide %s: a complete result needs the permission %s for all keys", f.omitted, f.permission)}
 }
 

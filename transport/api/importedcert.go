@@ -29,6 +29,11 @@ func (c *call) importedCAs(issuer string) []*lifecycle.CACert {
 	return slices.DeleteFunc(c.snap.ImportedCAs(), func(ca *lifecycle.CACert) bool { return issuer != "" && string(ca.Issuer) != issuer })
 }
 
+// readableCAs removes the CAs whose certificates the caller may not read.
+func (c *call) readableCAs(cas []*lifecycle.CACert) []*lifecycle.CACert {
+	return slices.DeleteFunc(cas, func(ca *lifecycle.CACert) bool { return !c.reads().certificatesOf(ca.Issuer) })
+}
+
 // importedBySerial returns the imported certificates of cas that have a serial number. Text that
 // is not a serial number matches none.
 func (c *call) importedBySerial(cas []*lifecycle.CACert, text string) (found []*state.Imported, err error) {
@@ -103,6 +108,9 @@ func (c *call) showImported(imported *state.Imported) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkReadsCertificate(row); err != nil {
+		return nil, err
+	}
 	renewal, err := c.validity().RenewalOfImported(row)
 	if err != nil {
 		return nil, err
@@ -122,6 +130,7 @@ func (c *call) importedOf(serials []string) (items []wire.Certificate, rest []st
 	if len(cas) == 0 || len(serials) > wire.MaxSerials { // rejected later
 		return nil, serials, nil
 	}
+	cas = c.readableCAs(cas)
 	for _, text := range serials {
 		found, err := c.importedBySerial(cas, text)
 		if err != nil {
@@ -152,7 +161,7 @@ func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQue
 	if q.Requester != "" || q.Person != "" || q.Profile != "" || q.Node != "" || q.Derived != nil {
 		return nil
 	}
-	cas := c.importedCAs(string(q.Issuer))
+	cas := c.readableCAs(c.importedCAs(string(q.Issuer)))
 	var from lifecycle.RawSerial
 	if position, ok := strings.CutPrefix(q.Cursor, importedCursor); ok {
 		kid, serial, _ := strings.Cut(position, ".")

@@ -133,13 +133,19 @@ func (c *call) issuer() (*lifecycle.Issuer, error) {
 	return authority.FindIssuer(c.snap.View, c.name())
 }
 
+// listIssuers, like listProfiles, omits rows without a warning. Clients read both lists to choose the defaults
+// of a certificate request, and would print the warning each time.
 func (c *call) listIssuers() (any, error) {
-	return pageOf(c, c.snap.Issuers(), func(i *lifecycle.Issuer) string { return string(i.Name) }, c.issuerView)
+	issuers := slices.DeleteFunc(c.snap.Issuers(), func(i *lifecycle.Issuer) bool { return !c.reads().issuer(i.Name) })
+	return pageOf(c, issuers, func(i *lifecycle.Issuer) string { return string(i.Name) }, c.issuerView)
 }
 
 func (c *call) showIssuer() (any, error) {
 	is, err := c.issuer()
 	if err != nil {
+		return nil, err
+	}
+	if err := c.checkReadsIssuer(is.Name); err != nil {
 		return nil, err
 	}
 	w := c.issuerView(is)
@@ -203,7 +209,9 @@ func (c *call) listProfiles() (any, error) {
 	set := map[string]bool{}
 	for _, p := range c.snap.Profiles() {
 		set[p.Name] = true
-		items = append(items, c.profileView(pki.NewProfile(p.Name, p.Version, p.ProfileTerms)))
+		if profile := pki.NewProfile(p.Name, p.Version, p.ProfileTerms); c.reads().profile(profile) {
+			items = append(items, c.profileView(profile))
+		}
 	}
 	for _, name := range pki.Builtins() {
 		if !set[name] {
@@ -218,6 +226,9 @@ func (c *call) listProfiles() (any, error) {
 func (c *call) showProfile() (any, error) {
 	p, err := issuing.Profile(c.snap.View, c.name())
 	if err != nil {
+		return nil, err
+	}
+	if err := c.checkReadsProfile(p); err != nil {
 		return nil, err
 	}
 	return c.profileView(p), nil

@@ -24,7 +24,8 @@ func init() {
 		ofKind(read, wire.MaxAdminBytes).answers(of[wire.LookupResult]()))
 }
 
-// A matcher serves one lookup. Each match needs the permission of the route that shows its object.
+// A matcher serves one lookup. Each match needs the permission of the route that shows its object, except
+// that every role may identify a CA or a certificate that it already has. A scan would otherwise miss leaks.
 type matcher struct {
 	*call
 	principal *lifecycle.Principal // of the caller
@@ -97,7 +98,7 @@ func (m *matcher) restricted() (types []wire.MatchType) {
 	if !m.allows(access.TokenEdit, "") {
 		types = append(types, wire.MatchToken, wire.MatchJoinToken)
 	}
-	if !m.allows(access.ConsumerRead, "") {
+	if !m.allows(access.ConsumerRead, allKeys) {
 		types = append(types, wire.MatchEnrolment)
 	}
 	return types
@@ -181,8 +182,8 @@ func (m *matcher) matchTokens(hashes map[string]bool) {
 		add(hex.EncodeToString(t.Hash), wire.Match{Type: wire.MatchToken, Status: m.statusOf(t.RevokedAt != 0 || p == nil || p.RevokedAt != 0, t.ExpiresAt),
 			ID: t.ID, Owner: t.Principal, ExpiresAt: wire.Time(t.ExpiresAt), Final: m.snap.CompromisedAt(lifecycle.FromToken.Of(t.ID)) != 0})
 	}
-	if m.allows(access.ConsumerRead, "") {
-		for _, con := range m.snap.Consumers() {
+	for _, con := range m.snap.Consumers() {
+		if slices.ContainsFunc(con.Keys, m.reads().consumersOf) {
 			add(hex.EncodeToString(con.EnrolHash), wire.Match{Type: wire.MatchEnrolment, Status: m.statusOf(con.RetiredAt != 0, con.EnrolExpiresAt),
 				Name: con.Name, Owner: con.Owner, ExpiresAt: wire.Time(con.EnrolExpiresAt), Final: con.RetiredAt != 0})
 		}
@@ -322,7 +323,10 @@ func (m *matcher) matchSerial(query string) error {
 
 func (m *matcher) storedMatch(row *lifecycle.Certificate) wire.Match {
 	match := m.certificateMatch(row.Issuer, row.IssuerKID, row.Revocation, row.NotAfter)
-	match.ID, match.Owner = row.Serial.String(), row.Requester
+	match.ID = row.Serial.String()
+	if m.reads().certificate(row) {
+		match.Owner = row.Requester
+	}
 	// A host's key stays good, because it can still renew its certificate.
 	if match.Status == wire.MatchGood && len(row.Hosts) == 0 && m.sshCAWithdrawn(row.IssuerKID) {
 		match.Status = wire.MatchWithdrawn

@@ -26,7 +26,7 @@ func (c *call) oldKeys() (w wire.OldKeys, rows int, err error) {
 		}
 		rows++
 		p, since := c.snap.Profile(cert.Profile), cert.KeySince
-		if p == nil || p.MaxKeyLifetime == 0 {
+		if p == nil || p.MaxKeyLifetime == 0 || !c.reads().certificate(cert) {
 			continue
 		}
 		if since == 0 {

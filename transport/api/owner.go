@@ -40,12 +40,10 @@ func (c *call) keysByOwner(v *state.View) map[string][]string {
 
 // consumersByOwner returns the names of the consumers that the caller may list, except retired ones.
 func (c *call) consumersByOwner(v *state.View) map[string][]string {
-	if !access.Decide(v.Principal(c.caller.Principal), access.ConsumerRead, "").Allowed {
-		return nil
-	}
+	scope := newReadScope(v, v.Principal(c.caller.Principal))
 	owned := map[string][]string{}
 	for _, con := range v.Consumers() {
-		if con.RetiredAt == 0 {
+		if con.RetiredAt == 0 && scope.consumer(con) != nil {
 			owned[con.Owner] = append(owned[con.Owner], con.Name)
 		}
 	}

@@ -1,8 +1,10 @@
 package api
 
 import (
+	"slices"
 	"sync"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -41,9 +43,14 @@ func severityOf(f health.Finding) string {
 // visibleFindings filters findings by permission. It hides those with an unknown topic.
 func visibleFindings(v *state.View, me *lifecycle.Principal, found []health.Finding) (shown []health.Finding) {
 	may := func(verb access.Verb, key lifecycle.KeyID) bool { return access.Decide(me, verb, key).Allowed }
+	scope := newReadScope(v, me)
 	readsConsumer := func(name string) bool {
 		con := v.Consumer(name)
-		return con != nil && may(access.ConsumerRead, "") && readsAnyKey(me, con.Keys)
+		return con != nil && slices.ContainsFunc(con.Keys, scope.consumersOf)
+	}
+	readsProfile := func(name string) bool {
+		profile := authority.ProfileOrBuiltin(v, name)
+		return profile != nil && scope.profile(profile)
 	}
 	inOwnChain := sync.OnceValue(func() map[lifecycle.KeyID]bool { return readableChains(v, me) })
 	critical := 0
@@ -58,12 +65,12 @@ func visibleFindings(v *state.View, me *lifecycle.Principal, found []health.Find
 			visible = hasRoom && key != "" && may(access.KeyRead, key)
 		case health.AboutIssuer: // without a key, it is about all issuers and needs a role for all keys
 			visible = hasRoom && (may(access.KeyRead, key) || inOwnChain()[key])
-		case health.AboutCertificates:
-			visible = may(access.CertRead, "")
+		case health.AboutCertificates: // without a profile, it counts only certificates that the caller may read
+			visible = may(access.CertRead, "") && (f.Subject == "" || scope.allCAs || readsProfile(f.Subject))
 		case health.AboutPrincipals:
 			visible = may(access.PrincipalRead, "")
 		case health.AboutConsumers:
-			readsKey := f.Key == "" || may(access.KeyRead, f.Key)
+			readsKey := f.Key == "" || scope.consumersOf(f.Key)
 			visible = hasRoom && readsKey && readsConsumer(f.Subject)
 		}
 		if !visible {

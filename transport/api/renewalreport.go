@@ -14,7 +14,7 @@ import (
 func init() {
 	declare(reading[wire.List[wire.DueRenewal]]("report.renewals", wire.PathRenewalReport,
 		"List the roots, CAs, CRLs, tokens and confirmations to renew, earliest first; state=current adds certificates, and state=late selects from all of them", (*call).listRenewals,
-		with(paged, wire.QueryExpires, wire.QueryState)...).omits("the tokens and keys of others", access.TokenEdit).forConsole())
+		with(paged, wire.QueryExpires, wire.QueryState)...).omits("the tokens, keys and certificates of others", access.TokenEdit).forConsole())
 }
 
 func (c *call) listRenewals() (any, error) {
@@ -28,7 +28,7 @@ func (c *call) listRenewals() (any, error) {
 	}
 	h := c.localHealth(c.snap.View)
 	q := health.RenewalQuery{Until: instantOf(before), OnlyLate: state == wire.CertificateLate,
-		CAs: true, Tokens: c.Service.Tokens(h.View, c.caller), Keys: c.readsKey} // every role may read all issuers
+		CAs: true, Issuers: c.reads().issuer, Tokens: c.Service.Tokens(h.View, c.caller), Keys: c.readsKey}
 	if q.Until == 0 && !q.OnlyLate {
 		q.Until = h.Now.Add(calendarSpan)
 	}
@@ -42,7 +42,12 @@ func (c *call) listRenewals() (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		all, warnings = append(all, certs.items...), append(warnings, certs.warnings...)
+		for _, item := range certs.items {
+			if c.reads().includes(item.certificate) {
+				all = append(all, item)
+			}
+		}
+		warnings = append(warnings, certs.warnings...)
 	}
 	slices.SortStableFunc(all, func(a, b pagedRenewal) int { return cmp.Compare(a.cursor, b.cursor) })
 	all = slices.CompactFunc(all, func(a, b pagedRenewal) bool { return a.cursor == b.cursor })
@@ -53,7 +58,8 @@ func (c *call) listRenewals() (any, error) {
 
 type pagedRenewal struct {
 	wire.DueRenewal
-	cursor string
+	cursor      string
+	certificate certificateRef // zero for the other kinds
 }
 
 func withCursors(all []health.Renewal) []pagedRenewal {
@@ -61,6 +67,9 @@ func withCursors(all []health.Renewal) []pagedRenewal {
 	for i, r := range all {
 		items[i].cursor = fmt.Sprintf("%016x/%s/%s/%s", int64(r.Due), r.Kind, r.Name, r.ID)
 		items[i].DueRenewal = wire.DueRenewal{Due: wire.Time(r.Due), Kind: string(r.Kind), Name: r.Name, ID: wire.Text(r.ID), Owner: r.Owner, Action: r.Action, Late: r.Late}
+		if r.Certificate != nil {
+			items[i].certificate = refOf(r.Certificate)
+		}
 	}
 	return items
 }

@@ -203,7 +203,7 @@ func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial
 	slices.SortStableFunc(machines, func(a, b state.Verifier) int {
 		return slices.Index(lifecycle.VerifierStates, a.State) - slices.Index(lifecycle.VerifierStates, b.State)
 	})
-	readsConsumers, visible := c.readsConsumers(), map[*lifecycle.Consumer]bool{}
+	visible := map[*lifecycle.Consumer]bool{}
 	machines = machines[:min(len(machines), limit)]
 	endpoints := c.snap.EndpointStates(r.Revoked, machines, c.now())
 	for n, m := range machines {
@@ -211,16 +211,16 @@ func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial
 			visible[m.Consumer] = c.seesConsumer(m.Consumer)
 		}
 		item := wire.Verifier{Consumer: hiddenConsumer, State: m.State}
-		if visible[m.Consumer] {
+		if visible[m.Consumer] && c.readsKey(m.Key) {
 			item.Consumer, item.At, item.Key = m.Consumer.Name, wire.Time(m.At), string(m.Key)
 			item.TestedAt = wire.Time(m.TestedAt)
-			if readsConsumers || m.Consumer.Name == c.caller.Principal {
+			if c.reads().consumersOf(m.Key) || m.Consumer.Name == c.caller.Principal {
 				item.Instance, item.Detail, item.Endpoints = m.Instance, m.Detail, verifierEndpoints(endpoints[n])
 			}
 		}
 		w.Verifiers = append(w.Verifiers, item)
 	}
-	if isToken := c.snap.Key(r.Key).Purpose == lifecycle.ForToken; readsConsumers {
+	if isToken := c.snap.Key(r.Key).Purpose == lifecycle.ForToken; c.reads().consumersOf(r.Key) {
 		for _, u := range c.unregistered() {
 			if u.Key == w.Key || u.Key == "" && isToken {
 				w.Unregistered = append(w.Unregistered, u)

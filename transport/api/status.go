@@ -187,5 +187,8 @@ func (c *call) endingCertificates(ctx context.Context) (health.Endings, error) {
 	if err != nil {
 		c.Logger.Warn("look for certificates that end soon", "err", err)
 	}
+	if !c.scrape && !c.reads().allCAs {
+		found = found.Select(c.reads().certificate)
+	}
 	return found, err
 }

@@ -81,7 +81,7 @@ func errUntestable(why string) *wire.Error {
 func (c *call) testBlockers(waiting []state.Verifier) (out []wire.Blocker) {
 	for _, m := range waiting {
 		b := c.consumerBlockers([]state.ConsumerStatus{{Consumer: m.Consumer, LastAt: m.At}})[0]
-		if b.Name != hiddenConsumer && c.readsConsumers() {
+		if b.Name != hiddenConsumer && c.reads().consumersOf(m.Key) {
 			b.Hint = m.Detail + ": " + b.Hint
 		}
 		out = append(out, b)

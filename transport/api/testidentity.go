@@ -12,7 +12,9 @@ func testCredentials(v *state.View, con *lifecycle.Consumer) *wire.TestCredentia
 	t := con.TestIdentity
 	w := &wire.TestCredentials{ProbeKey: t.KeyFingerprint(), Tokens: t.Tokens, GrantedBy: t.Grantors(), EnrolmentPending: t.Pending != nil}
 	for _, key := range t.ExcludedKeys {
-		w.ExcludedKeys = append(w.ExcludedKeys, string(key))
+		if con.Lists(key) { // con has only the keys that the caller may read
+			w.ExcludedKeys = append(w.ExcludedKeys, string(key))
+		}
 	}
 	for _, key := range authority.SuspendedTestKeys(v, con) {
 		w.SuspendedKeys = append(w.SuspendedKeys, string(key))

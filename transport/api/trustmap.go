@@ -46,7 +46,7 @@ func (c *call) listTrust() (any, error) {
 	}
 	out, edges := listOf(c, []wire.TrustNode{}, ""), 0
 	c.snap.EachKey(lifecycle.KeyID(c.query.Get(wire.QueryCursor)), func(k *lifecycle.Key) bool {
-		if c.snap.Issuer(k.ID) == nil && !c.readsKey(k.ID) { // every role may read all issuers
+		if !c.reads().issuer(k.ID) && !c.readsKey(k.ID) {
 			return true
 		}
 		if len(out.Items) == limit || edges >= maxTrustEdges {
@@ -91,12 +91,15 @@ func (c *call) newTrustMapper() (*trustMapper, error) {
 func (m *trustMapper) describe(k *lifecycle.Key) (wire.TrustNode, error) {
 	s := m.summary(k)
 	n := wire.TrustNode{Name: s.Name, Purpose: k.Purpose, Owner: k.Owner, State: s.State, Unavailable: s.Unavailable, Restricted: !m.readsKey(k.ID),
-		Certificates: m.counts.byKey[k.ID], Signers: []string{}, Verifiers: []wire.TrustVerifier{}}
+		Signers: []string{}, Verifiers: []wire.TrustVerifier{}}
+	if !n.Restricted {
+		n.Certificates = m.counts.byKey[k.ID]
+	}
 	if age := k.Policy.Overdue(); age > 0 && k.Active != 0 && !n.Restricted {
 		n.RotateBy = wire.Time(s.ActivatedAt.Instant().Add(age))
 	}
 	if k.Purpose == lifecycle.ForCertificate || k.Purpose == lifecycle.ForSSH {
-		n.Uncounted = m.counts.incomplete != nil || m.snap.UnstoredUntil(k.ID, m.now()) != 0
+		n.Uncounted = n.Restricted || m.counts.incomplete != nil || m.snap.UnstoredUntil(k.ID, m.now()) != 0
 	}
 	for _, p := range m.principals {
 		// SignsWith avoids formatting a denial for each pair.
@@ -158,7 +161,7 @@ func (m *trustMapper) addChain(n *wire.TrustNode, k *lifecycle.Key) error {
 
 func (m *trustMapper) addVerifiers(n *wire.TrustNode, key lifecycle.KeyID) error {
 	for _, con := range m.snap.ConsumersOf(key) {
-		if con.Name != m.caller.Principal && !m.readsConsumers() {
+		if con.Name != m.caller.Principal && !m.reads().consumersOf(key) {
 			continue
 		}
 		set, err := m.Sets.Set(m.snap.View, key)

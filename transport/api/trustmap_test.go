@@ -111,9 +111,9 @@ func TestTrustMapDoesNotShowServerCertificateAsTested(t *testing.T) {
 func TestTrustMapMarksRestrictedIssuers(t *testing.T) {
 	c := newPKICluster(t)
 	c.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "signer", Kind: lifecycle.Service,
-		Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "root"}}}})
-	if got := c.trustNodes("signer"); got["root"].Restricted || !got["corp"].Restricted {
-		t.Errorf("a signer of root reads %+v", got)
+		Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "corp"}}}})
+	if got := c.trustNodes("signer"); !got["root"].Restricted || got["corp"].Restricted {
+		t.Errorf("a signer of corp reads %+v", got)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestViewsHideTheTrustOfOtherTeamsKeys(t *testing.T) {
 		Grants: []lifecycle.Grant{{Role: lifecycle.Operator, Keys: "root"}}}})
 	c.report(c.download(c.pki.Root.KID), nil)
 	c.revoke(c.pki.IssueClient(1, "a.test"))
-	for as, want := range map[string]wire.TrustState{"admin": wire.TrustRevoked, "edge": wire.TrustRevoked, "signer": wire.TrustUnknown} {
+	for as, want := range map[string]wire.TrustState{"admin": wire.TrustRevoked, "edge": wire.TrustRevoked} {
 		shown := get[wire.ConsumerView](t, c.ask(as, "GET", wire.Path(wire.PathConsumer, "edge"), nil))
 		if !strings.Contains(strings.Join(shown.Warnings, "\n"), "not registered") {
 			t.Errorf("%s is not told what the result omits: %q", as, shown.Warnings)
@@ -133,5 +133,9 @@ func TestViewsHideTheTrustOfOtherTeamsKeys(t *testing.T) {
 				t.Errorf("%s reads %q, want %q: %+v", as, got, want, shown)
 			}
 		}
+	}
+	_ = refused(t, c.ask("signer", "GET", wire.Path(wire.PathConsumer, "edge"), nil), wire.Denied)
+	if got, shown := c.trustNodes("signer")["corp"]; shown {
+		t.Errorf("an operator of root reads %+v", got)
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // A Review returns the warnings about a change. They may name any issuer or certificate,
-// because every role may read those.
+// because the caller administers a CA in their chain.
 type Review struct {
 	View *state.View // before the change
 	Now  lifecycle.Instant

@@ -2,6 +2,7 @@ package certcmd
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
@@ -62,12 +63,21 @@ func (c *caller) usableKeys(command string, keys []string) (usable []string, err
 	return usable, nil
 }
 
-// missingSignerRole reports that the caller may use none of the given CAs.
+// readsAllCAs reports whether the cluster's lists of CAs are complete for the caller.
+func (c *caller) readsAllCAs() bool {
+	return slices.ContainsFunc(c.grants, func(g lifecycle.Grant) bool { return g.Keys == "*" })
+}
+
+// missingSignerRole reports that the caller may use none of the given CAs, which are those that it can read.
 func (c *caller) missingSignerRole(kind string, cas []string) error {
 	role := "signer:CA"
 	if len(cas) == 1 {
 		role = "signer:" + cas[0]
 	}
-	return wire.Errorf(wire.Denied, "%s may not use any %s: the cluster has %s", c.Principal, kind, listChoices(cas)).
+	message := fmt.Sprintf("%s may not use any %s", c.Principal, kind)
+	if len(cas) > 0 {
+		message += ": the cluster has " + listChoices(cas)
+	}
+	return wire.Errorf(wire.Denied, "%s", message).
 		WithHint("an admin can permit it: chancery principal grant %s --role %s", shell.Quote(c.Principal), shell.Quote(role))
 }

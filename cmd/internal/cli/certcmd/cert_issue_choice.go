@@ -71,6 +71,8 @@ func chooseIssuer(who *caller) (string, error) {
 		return "", withHint(cmdutil.Usagef("you may use several issuers: %s", listChoices(usable)), "choose one with --issuer, such as --issuer "+shell.Quote(usable[0]))
 	case len(issuing) > 0:
 		return "", who.missingSignerRole("issuing CA", issuing)
+	case len(roots) == 0 && !who.readsAllCAs():
+		return "", who.missingSignerRole("issuing CA", nil)
 	case len(roots) > 0:
 		return "", wire.Errorf(wire.IssuerNotFound, "the cluster has no issuing CA, and a root is never the default: %s", listChoices(roots)).
 			WithHint("choose a root with --issuer, or have an admin run: chancery issuer create NAME --parent %s --owner OWNER --reason TEXT", shell.Quote(roots[0]))

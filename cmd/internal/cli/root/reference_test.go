@@ -280,7 +280,7 @@ func rolesPage() string {
 	b.WriteString("## Roles limited to a key pattern\n\n" +
 		"| Action | What you need |\n" +
 		"|---|---|\n" +
-		"| View CAs, certificates or registered verifiers | You need `cert.read` for CAs and certificates, and `consumer.read` for verifiers. If you have the permission on at least one key, you see them all, whatever your key pattern is. |\n" +
+		"| View CAs, certificates or registered verifiers | You need `cert.read` on the CA, or `consumer.read` on one of the verifier's keys. You also see [your CAs' parents and your own certificates](access.md#what-a-role-can-read). |\n" +
 		"| Create a key that gets a certificate from a CA (`key create --issuer`) | You need `key.create` on both the new key and the CA. |\n" +
 		"| Create or import a shared key, or convert a key to a shared key | You need `key.custody` on the key. If a CA in the cluster certifies the key, you need `key.custody` on that CA too. |\n" +
 		"| Run `key adopt` or `issuer create --object` | You need the `admin` role without a key pattern, because these commands can use any existing key in the HSM. |\n" +
