@@ -226,7 +226,7 @@ func (s *Service) activeCA(v *state.View, caller Caller, name string) (*lifecycl
 		return nil, 0, err
 	}
 	for _, ca := range v.CACerts(is.Name) {
-		if ca.Version != v.Key(is.Name).Active || !v.CATrusted(ca, s.Now()) || len(v.CASigners(ca)) == 0 {
+		if ca.Version != v.Key(is.Name).Active || !v.CATrusted(ca, s.Now()) || !v.HasUnrevokedSigner(ca) {
 			continue
 		}
 		cert, err := pki.ParseCA(ca.DER)

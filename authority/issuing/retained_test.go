@@ -92,6 +92,16 @@ func TestRetiredKeyPairStopsSigningCRLs(t *testing.T) {
 	}
 }
 
+func TestRetiredKeyPairBecomesNoParent(t *testing.T) {
+	c := newCluster(t)
+	c.createIssuer("old", "", lifecycle.Shared, 1)
+	c.createIssuer("corp", "old", lifecycle.Shared, 0)
+	c.createIssuer("retired", "", lifecycle.Singleton, 2)
+	c.retire("retired", c.live())
+	_, err := c.MoveIssuer(t.Context(), c.as("ada"), "corp", "retired")
+	wantError(t, err, "no node can issue with retired")
+}
+
 func TestExposedCopySignsNoCRL(t *testing.T) {
 	c := newCluster(t)
 	c.createIssuer("root", "", lifecycle.Shared, 1)

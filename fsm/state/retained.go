@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -41,6 +43,11 @@ func (x *tx) putRetained(old *lifecycle.Instance, c lifecycle.Condition) {
 	i := *old
 	i.Retained = c
 	x.putInstance(i)
+}
+
+// HasUnrevokedSigner reports whether one of a CA key's CASigners could also issue with it.
+func (v *View) HasUnrevokedSigner(ca *lifecycle.CACert) bool {
+	return slices.ContainsFunc(v.CASigners(ca), func(node lifecycle.NodeID) bool { return !v.InstanceByKID(ca.KID, node).IsRetained() })
 }
 
 // LeavesCRLsToOthers reports whether i is a revoked copy of a shared key that another signing member

@@ -136,7 +136,7 @@ func (m *trustMapper) addChain(n *wire.TrustNode, k *lifecycle.Key) error {
 			continue
 		}
 		if !m.snap.HasValidChain(ca, m.now()) {
-			if m.now() > ca.NotAfter && m.snap.RevokedInChain(ca) == nil && len(m.snap.CASigners(ca)) > 0 {
+			if m.now() > ca.NotAfter && m.snap.RevokedInChain(ca) == nil && m.snap.HasUnrevokedSigner(ca) {
 				expired = append(expired, report.ChainEnd(m.snap.View, ca)) // another node's certificate must not hide it
 			}
 			continue
