@@ -44,7 +44,8 @@ var otherKinds = map[string]string{
 var variants = strings.Fields(`singleton distributed shared escrow imported adopted same-subject mutual
 	import-root import-own-subordinate import-parent-later revoke-other-cert loaded
 	outside-root-expires outside-root-expires-without-kit chain-ends-first late-leaf accepts-revoked accepts-leaked
-	repeats-constraint widens move-with-inherited-limits renewal-forbidden status-warning uncertifiable issued-before-narrowing
+	repeats-constraint widens move-with-inherited-limits renewal-forbidden status-warning uncertifiable
+	settings-announced renewal-forbidden-by-settings revoke-by-node
 	exact-count-for-set exact-count-for-move exact-count-for-cross-sign compromise-revokes-key`)
 
 // limitVerdicts must each be the cause of a refusal, of a warning about a cross-signer, and of a status.
@@ -63,6 +64,7 @@ func checkCoverage(t *testing.T, done map[string]int) {
 	for _, v := range limitVerdicts {
 		want = append(want, "refused: "+string(v), "cross-signer: "+string(v), "status: "+string(v))
 	}
+	want = append(want, "refused by settings: "+string(badName), "refused by settings: "+string(badPurpose))
 	for _, name := range want {
 		if done[name] == 0 {
 			t.Errorf("no seed has executed %s", name)

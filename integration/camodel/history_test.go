@@ -45,17 +45,30 @@ func operationNamed(name string) *operation {
 	return operations[slices.IndexFunc(operations, func(op *operation) bool { return op.name == name })]
 }
 
-// A scenario is a seed, and whether its CAs have different limits and lifetimes.
+// A scenario is a seed, and the kind of its history.
 type scenario struct {
-	seed   int
-	varied bool
+	seed    int
+	varied  bool // its CAs have different limits and lifetimes
+	retires bool // a key pair is revoked for a routine reason after the opening, while its CA still works
 }
 
 // scenarioOf keeps the CAs of some seeds alike, because fewer of their changes are refused.
-func scenarioOf(seed int) scenario { return scenario{seed, draw(seed, "varied")%4 != 0} }
+func scenarioOf(seed int) scenario {
+	return scenario{seed: seed, varied: draw(seed, "varied")%4 != 0, retires: draw(seed, "retires")%4 == 0}
+}
 
-// history replaces the last steps of a varied history with changes of limits, anywhere after the opening.
 func (s scenario) history() []step {
+	history := s.withLimitChanges()
+	if !s.retires {
+		return history
+	}
+	last := slices.MaxFunc(history, func(a, b step) int { return a.id - b.id })
+	opening := len(strings.Fields(openings[s.seed%len(openings)]))
+	return slices.Insert(history, opening, step{last.id + 1, operationNamed("retire-key-pair")})
+}
+
+// withLimitChanges replaces the last steps of a varied history with changes of limits, anywhere after the opening.
+func (s scenario) withLimitChanges() []step {
 	history := historyOf(s.seed)
 	if !s.varied {
 		return history

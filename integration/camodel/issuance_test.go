@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/issuing"
@@ -39,8 +38,11 @@ func (w *world) hasValidChain(k *caKey) bool {
 func (w *world) situationOf(keys []*caKey) string {
 	var text []byte
 	for _, k := range keys {
-		text = fmt.Appendln(text, k, k.issuer.Terms.StrictIssuance)
+		text = fmt.Appendln(text, k, k.issuer.Terms.StrictIssuance, w.format)
 		for _, link := range k.currentChain() {
+			if is := link.key.issuer; is != nil {
+				text = fmt.Appendln(text, is.limits)
+			}
 			for _, c := range link.key.certs {
 				text = fmt.Appendln(text, c, c.revoked, c.key.ended, c.key.disturbed, c.signer.ended, c.signer.disturbed, c.signer.issuer == nil)
 			}
@@ -72,6 +74,8 @@ func (w *world) checkIssuance(is *issuer) {
 			permitted = filter(orders, k.path().permits)
 			w.checkRefusal(k, profile)
 		}
+		w.checkSettingsRefusal(k, profile)
+		permitted = filter(permitted, func(o *order) bool { return !w.settingsForbid(k, o.cert) })
 		if len(permitted) == 0 { // its chain permits none of our orders, but may permit other names
 			mayIssue = mayIssue || w.hasValidChain(k)
 			continue
@@ -148,41 +152,12 @@ func (w *world) checkEachRoot(l *leaf, warnings []string) {
 	}
 }
 
-var saysOnceResigned = regexp.MustCompile(`will reject .*once root (\S+) is re-signed`)
-
-// checkResignedRoots requires that the warnings of a new certificate specify exactly the roots that permit it
-// only until they are re-signed with their settings.
-func (w *world) checkResignedRoots(l *leaf, warnings []string) {
-	var warned, forbidding []string
-	for _, warning := range warnings {
-		warned = append(warned, saysOnceResigned.FindStringSubmatch(warning)[1])
-	}
-	for _, ch := range []chain{l.delivered.direct().toRoot(), l.delivered.toRoot()} {
-		cas, root := ch[:len(ch)-1], ch[len(ch)-1]
-		if path(append(slices.Clone(cas), chain{root}.withSettings()...).parsed()).judge(l.Certificate) == accepted {
-			continue
-		}
-		name := root.key.caName()
-		forbidding = append(forbidding, name)
-		if path(ch.parsed()).judge(l.Certificate) != accepted {
-			continue // see checkEachRoot
-		}
-		if !slices.Contains(warned, name) {
-			broken("resigned-unannounced", "the settings of %s forbid %s, but it was issued with the warnings %q", name, l.describe(), warnings)
-		}
-		w.done["issued-before-narrowing"] = true
-	}
-	for _, name := range warned {
-		if !slices.Contains(forbidding, name) {
-			broken("resigned-false", "the settings of %s permit %s, but it was issued with the warnings %q", name, l.describe(), warnings)
-		}
-	}
-}
-
 // checkFresh requires that a new certificate verifies with its issuer's files.
 func (w *world) checkFresh(l *leaf, warnings []string) {
-	w.checkEachRoot(l, slices.DeleteFunc(slices.Clone(warnings), saysOnceResigned.MatchString))
-	w.checkResignedRoots(l, filter(warnings, saysOnceResigned.MatchString))
+	w.checkEachRoot(l, warnings)
+	if w.settingsForbid(l.signer, l.Certificate) {
+		broken("settings-issued", "%s was just issued, but the settings of its chain forbid it", l.describe())
+	}
 	if l.delivered.condemned() {
 		broken("fresh-condemned", "%s was issued with a revoked certificate or key in its chain", l.describe())
 	}
@@ -214,6 +189,8 @@ func (w *world) renew() bool {
 	if !w.did(err, "cert renew %s", old) {
 		if k.path().judge(old.Certificate) != accepted {
 			w.done["renewal-forbidden"] = true
+		} else if w.settingsForbid(k, old.Certificate) {
+			w.done["renewal-forbidden-by-settings"] = true
 		} else if renewable && w.mustIssue(k) {
 			broken("renewal-refused", "%s can issue, but does not renew %s: %v", k, old.describe(), err)
 		}
@@ -224,6 +201,8 @@ func (w *world) renew() bool {
 	}
 	old.renewed = true
 	w.fetch()
-	w.checkFresh(w.addLeaf(issued), issued.Warnings)
+	renewal := w.addLeaf(issued)
+	renewal.isRenewal = true
+	w.checkFresh(renewal, issued.Warnings)
 	return true
 }

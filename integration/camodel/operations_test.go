@@ -52,6 +52,7 @@ var operations = []*operation{
 	{"revoke-ca-cert", 7, withdraws, (*world).revokeCACert},
 	{"hold", 3, withdraws, (*world).hold},
 	{"revoke-key", 6, withdraws, (*world).revokeKey},
+	{"retire-key-pair", 0, withdraws, (*world).retireKeyPair},
 	{"outside-revoke", 5, withdraws, (*world).revokeOutside},
 	{"release", 2, other, (*world).release},
 	{"replace", 3, other, (*world).replace},
@@ -323,7 +324,7 @@ func (w *world) loseKeys() {
 		if k.issuer == nil {
 			continue
 		}
-		if !slices.ContainsFunc(w.nodes, k.heldBy) {
+		if !slices.ContainsFunc(w.nodes, func(n *node) bool { return k.heldBy(n) || slices.Contains(k.retiredOn, n.name) }) {
 			k.disturbed = true
 		}
 	}

@@ -134,7 +134,9 @@ func (w *world) certifyOutsideCA() bool {
 	if !w.did(err, "cert sign --issuer %s, for the outside CA %s with %s", by.issuer, k, describeLimits(terms)) {
 		return false
 	}
-	w.addOutsideCA(k, w.certs.fromPEM(issued.PEM)[0])
+	cert := w.certs.fromPEM(issued.PEM)[0]
+	w.checkOutsideCAConfined(cert, by)
+	w.addOutsideCA(k, cert)
 	return true
 }
 

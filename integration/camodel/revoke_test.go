@@ -34,6 +34,9 @@ func (w *world) watchedLeaves() []*leaf {
 
 func (w *world) revokeLeaf() bool {
 	l := pick(w, "leaf", filter(w.watchedLeaves(), func(l *leaf) bool { return l.revoked == "" })...)
+	if l.renewed || l.isRenewal { // any other reason covers the whole series, which has a model of its own
+		return w.revoke(l.certificate, lifecycle.Superseded)
+	}
 	return w.revoke(l.certificate, pick(w, "reason", lifecycle.Superseded, lifecycle.CertificateHold))
 }
 
@@ -152,6 +155,9 @@ func (w *world) revokeKey() bool {
 		in.Versions = []uint64{k.version}
 		keys = w.keysOf(k.issuer, k.version)
 	case "key-pair":
+		if w.oneIn(2, "by node") {
+			return w.revokeOnNodes(k, how)
+		}
 		in.KID = k.kid
 		keys = []*caKey{k}
 	}
@@ -159,11 +165,58 @@ func (w *world) revokeKey() bool {
 		return false
 	}
 	how.apply(keys)
-	if scope == "key-pair" { // it signs no further CRL
-		k.disturbed = true
+	if scope == "key-pair" {
+		w.retire(k, filter(w.nodes, k.heldBy))
 	}
 	w.done[fmt.Sprint(scope, " ", how)] = true
 	return true
+}
+
+// retireKeyPair revokes a key pair for a routine reason, and then one of the certificates that it signed.
+func (w *world) retireKeyPair() bool {
+	k := w.pickKey(lifecycle.Active)
+	if !w.revokeOnNodes(k, keyRevocation{reason: lifecycle.Superseded}) {
+		return false
+	}
+	signed := filter(w.certificates(), func(c *certificate) bool { return c.signer == k && !c.isRoot() && c.revoked == "" })
+	if len(signed) > 0 {
+		w.revoke(pick(w, "certificate", signed...), lifecycle.Superseded)
+	}
+	return true
+}
+
+// revokeOnNodes revokes a key pair with --node: on its only node, or for a shared key on one or all holders.
+func (w *world) revokeOnNodes(k *caKey, how keyRevocation) bool {
+	holders := filter(w.nodes, k.heldBy)
+	if len(holders) > 1 && w.oneIn(2, "one holder") {
+		holders = holders[:1]
+	}
+	var revoked []*node
+	for _, n := range holders {
+		in := wire.Revoke{Reason: how.reason, Distrust: how.distrust, Versions: []uint64{k.version}, Node: n.name}
+		if w.did(w.change(wire.PathRevoke, k.issuer.Name, in), "key revoke %s %s --version %d --node %s", k.issuer, how, k.version, n.name) {
+			revoked = append(revoked, n)
+		}
+	}
+	if len(revoked) == 0 {
+		return false
+	}
+	how.apply([]*caKey{k})
+	w.retire(k, revoked)
+	w.done["revoke-by-node"] = true
+	return true
+}
+
+// retire notes that a key pair was revoked on some nodes. Unless that has ended the key, it must keep its
+// CRL current, so its certificates are still bystanders. That was not so before format 10.
+func (w *world) retire(k *caKey, nodes []*node) {
+	if w.format < command.Format10 || k.current == nil {
+		k.disturbed = true
+		return
+	}
+	for _, n := range nodes {
+		k.retiredOn = append(k.retiredOn, n.name)
+	}
 }
 
 func (w *world) replace() bool {

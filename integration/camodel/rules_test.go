@@ -246,7 +246,7 @@ func (w *world) checkStatusWarning(l *leaf, warning string) {
 		}
 		w.done["status-warning"] = true
 	}
-	if warning != "" && !l.forbiddenBy(direct.toRoot()) && !l.forbiddenBy(l.signer.currentChain()) && !w.forbiddenByActiveKey(l) {
+	if warning != "" && !l.forbiddenBy(direct.toRoot()) && !l.forbiddenBy(l.signer.currentChain()) && !w.forbiddenByActiveKey(l) && !w.settingsForbid(l.signer, l.Certificate) {
 		broken("status-warning-false", "every root permits %s, but its status has the warning %q", l.describe(), warning)
 	}
 }
@@ -254,7 +254,7 @@ func (w *world) checkStatusWarning(l *leaf, warning string) {
 // forbiddenByActiveKey reports whether the chain of a key that would renew the leaf forbids it.
 func (w *world) forbiddenByActiveKey(l *leaf) bool {
 	return l.signer.issuer != nil && slices.ContainsFunc(w.keysOf(l.signer.issuer, 0), func(k *caKey) bool {
-		return k.inState(lifecycle.Active) && k.current != nil && l.forbiddenBy(k.currentChain())
+		return k.inState(lifecycle.Active) && k.current != nil && (l.forbiddenBy(k.currentChain()) || w.settingsForbid(k, l.Certificate))
 	})
 }
 

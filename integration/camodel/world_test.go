@@ -76,6 +76,8 @@ type caKey struct {
 	current *certificate
 	outside *outsideCA // nil if the cluster generated it
 
+	retiredOn []string // the nodes on which it was revoked for a routine reason, and must still sign CRLs
+
 	revokedAsKey bool // by key revoke or key replace, and ended by that
 	compromised  bool
 	suspected    bool // a former parent has reported it as compromised
@@ -150,6 +152,7 @@ type leaf struct {
 	delivered chain // begins with the leaf
 	unstored  bool
 	renewed   bool
+	isRenewal bool
 	watched   bool // its status is requested after every step
 }
 
