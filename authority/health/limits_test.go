@@ -33,3 +33,11 @@ func narrowedSettings(format uint64, name lifecycle.KeyID) func(*world) {
 		w.do(&command.SetIssuer{Issuer: name, Terms: terms})
 	}
 }
+
+// narrowedAboveTLSName limits the root to web.corp.test, and makes corp issue the nodes' certificates for name.
+func narrowedAboveTLSName(name string) func(*world) {
+	return func(w *world) {
+		narrowedSettings(command.Format10, pkitest.RootName)(w)
+		w.set(func(s *lifecycle.Settings) { s.TLSIssuer, s.TLSNames = string(pkitest.CorpName), []string{name} })
+	}
+}

@@ -3,6 +3,8 @@ package health
 import (
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/internal/calimits"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -19,6 +21,11 @@ func (p *problems) nodeTLS() {
 	const effect = "clients that trust only its root cannot connect"
 	if p.View.Issuer(issuer) == nil {
 		p.add(warning, codeNodeTLSMissing, "", "create that issuer, or run chancery cluster set tls_issuer=NAME", "the issuer in tls_issuer does not exist, so %s", effect)
+		return
+	}
+	if refusal := p.checkTLSNames(issuer, settings.TLSNames); refusal != nil {
+		p.add(warning, codeNodeTLSMissing, "", "widen the limits with chancery issuer set "+string(refusal.Issuer)+", or run chancery cluster set tls_issuer=NAME",
+			"the nodes cannot renew their certificates for tls_names, because the settings of issuer %s forbid them; once they expire, %s", refusal.Issuer, effect)
 		return
 	}
 	// An issuer that cannot issue has a problem of its own.
@@ -41,6 +48,25 @@ func (p *problems) nodeTLS() {
 		p.add(warning, codeNodeTLSMissing, "", "check that the issuer permits tls_names, and read the log of a node that has its key",
 			"the certificate for tls_names is missing or expiring on %s; without one from tls_issuer, %s", shortList(names), effect)
 	}
+}
+
+// checkTLSNames returns why the settings in the chain of an issuer's active keys forbid a node's certificate
+// for names, or nil. Those certificates last only days, so the report must not wait for their expiry.
+func (p *problems) checkTLSNames(issuer lifecycle.KeyID, names []string) *pki.SettingError {
+	claims := pki.ClaimsOfRecord(&lifecycle.Certificate{DNS: names}, pki.Builtin("server"))
+	for _, ca := range p.View.CACerts(issuer) {
+		if ca.Version != p.View.Key(issuer).Active || !p.View.CATrusted(ca, p.Now) {
+			continue
+		}
+		chains, err := calimits.Graph{View: p.View, Now: p.Now}.Chains(ca)
+		if err != nil {
+			continue // such a key issues nothing, whatever the settings are
+		}
+		if refusal := chains[0].EnforcedSettings(p.View).Check(claims); refusal != nil {
+			return refusal
+		}
+	}
+	return nil
 }
 
 // servesTLSNames reports whether a node's certificate, which may be nil, matches the current settings

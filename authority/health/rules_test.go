@@ -204,6 +204,8 @@ var ruleCases = []ruleCase{
 	{"node_tls_missing", warns(cluster, "", "does not exist"), setTLSIssuer("typo", 0)},
 	{"node_tls_missing", warns(cluster, "", "missing or expiring on n1, node2"), setTLSIssuer("corp", time.Hour)},
 	{"node_tls_missing", nil, setTLSIssuer("corp", time.Minute)},
+	{"node_tls_missing", warns(cluster, "", "the settings of issuer root forbid them"), narrowedAboveTLSName("pki.corp.test")},
+	{"node_tls_missing", nil, narrowedAboveTLSName("web.corp.test")},
 	{"checkpoint_old", warns(cluster, "", "chancery log verify"), func(w *world) {
 		w.do(&command.MarkCheckpoint{})
 		for range 1001 {
