@@ -75,7 +75,7 @@ func (r *Revocation) stateOfEndpoint(row *lifecycle.Confirmation, e *lifecycle.P
 	case e.AcceptsForgery:
 		return silent("the running service accepted a forgery, so it may accept anything")
 	case isProven && proof.State == lifecycle.VerifierTested:
-		return r.ifSameURLs(r.ifTestable(r.testedAt(proof.TestedAt, e.Resumption), row.Consumer), probe.Rejected, now)
+		return r.ifSameURLs(r.ifTestable(r.testedAt(proof.TestedAt, e), row.Consumer), probe.Rejected, now)
 	case len(probe.Accepted) > 0:
 		return silent("the running service accepted another revoked key or certificate")
 	case isProven && e.Resumption == lifecycle.ResumptionUndecided:

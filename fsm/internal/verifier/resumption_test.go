@@ -30,6 +30,8 @@ func TestResumption(t *testing.T) {
 		"no session after a repair": {alone(accepting(twin), valid, undecided), lifecycle.VerifierLoaded, "no recent session"},
 		"session lost":              {alone(valid, refused, undecided), lifecycle.VerifierLoaded, "no recent session"},
 		"one of two endpoints":      {history{{at("a", valid), at("b", valid)}, {at("a", refused), at("b", rejecting(testCert))}}, lifecycle.VerifierTested, "b: session resumption was not tested"},
+		"https probe of an older agent": {
+			history{{at("https://a/", valid)}, {at("https://a/", rejecting(testCert))}}, lifecycle.VerifierTested, "upgrade the machine's agent"},
 		"replaced by a probe that cannot resume": {
 			history{{at("a", resumed)}, {at("b", valid)}, {at("b", rejecting(testCert))}}, lifecycle.VerifierTrusts, "no longer probed"},
 	} {

@@ -14,6 +14,7 @@ package verifier
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -75,10 +76,14 @@ func trusts(why string) Result { return Result{State: lifecycle.VerifierTrusts, 
 func silent(why string) Result { return Result{State: lifecycle.VerifierSilent, Detail: why} }
 func loaded(why string) Result { return Result{State: lifecycle.VerifierLoaded, Detail: why} }
 
-// testedAt returns the result for a service that has passed its test.
-func (r *Revocation) testedAt(at lifecycle.Instant, resumption lifecycle.Resumption) Result {
+// testedAt returns the result for an endpoint that has passed its test.
+func (r *Revocation) testedAt(at lifecycle.Instant, e *lifecycle.ProbedEndpoint) Result {
 	result := Result{State: lifecycle.VerifierTested, TestedAt: at}
-	if r.Purpose == lifecycle.ForCertificate && resumption == lifecycle.ResumptionUntested {
+	switch {
+	case r.Purpose != lifecycle.ForCertificate || e.Resumption != lifecycle.ResumptionUntested:
+	case strings.HasPrefix(e.Target, "https://"):
+		result.Detail = "session resumption was not tested: upgrade the machine's agent, and finish the cluster's upgrade"
+	default:
 		result.Detail = "session resumption was not tested, because that needs an https probe"
 	}
 	return result
@@ -107,7 +112,7 @@ func (r *Revocation) StateOf(row *lifecycle.Confirmation, now lifecycle.Instant)
 	case rejection >= 0 && r.Untestable != "":
 		return loaded(r.Untestable)
 	case rejection >= 0:
-		return r.ifSameURLs(r.testedAt(probe.Rejected[rejection].At, lifecycle.ResumptionUntested), probe.Rejected, now)
+		return r.ifSameURLs(r.testedAt(probe.Rejected[rejection].At, new(lifecycle.ProbedEndpoint)), probe.Rejected, now)
 	case len(probe.Accepted) > 0:
 		return silent("the running service accepted a sample of another revocation")
 	}
