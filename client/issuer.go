@@ -23,6 +23,7 @@ func (c *Client) Issuer(ctx context.Context, name string, opts ...Option) (*wire
 }
 
 // SetIssuer changes the settings for the next CA certificates, CRLs and OCSP answers.
+// Narrower limits also apply to every new certificate below the issuer, once the change is fenced.
 // Settings that are left out stay as they are.
 func (c *Client) SetIssuer(ctx context.Context, name string, t wire.IssuerTerms, opts ...Option) (*wire.Operation, error) {
 	return c.operate(ctx, wire.PathIssuerTerms, name, t, opts)
