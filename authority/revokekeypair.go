@@ -82,7 +82,8 @@ func (c reportedCertificate) keyPair(v *state.View) (pair *lifecycle.Instance, o
 		return pair, false, nil
 	}
 	imported := bytes.Equal(pair.Certificate.DER, encoded)
-	return pair, imported || isEarlierCertificate(c.presented.Cert, pair.Certificate), nil
+	sameIssuer := c.presented.Issuer == v.Key(pair.Key).Issuer // another team can import a CA with an equivalent subject
+	return pair, imported || (sameIssuer && isEarlierCertificate(c.presented.Cert, pair.Certificate)), nil
 }
 
 // isOwnCACertificate reports whether c is the certificate of a link that the key has used, or a CA

@@ -1,6 +1,7 @@
 package issuing_test
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/x509"
 	"math/big"
@@ -302,6 +303,23 @@ func TestOwnCertificateWithoutRecordRevokesKeyPair(t *testing.T) {
 	c := newCodeCluster(t, command.MaxFormat)
 	c.report(c.as("ada"), reportWithKeys, c.lookalike("release", func(*x509.Certificate) {}))
 	c.wantVersion("release", lifecycle.Compromised)
+}
+
+func TestCertificateFromCAWithSameSubjectStopsNoKey(t *testing.T) {
+	c := newCodeCluster(t, command.MaxFormat)
+	template := c.ownCertificate("release", 0)
+	namesake := externalCA(t, nil, "namesake", func(ca *x509.Certificate) {
+		// An import requires only that the bytes of the subjects differ.
+		name := template.Issuer.CommonName
+		ca.RawSubject = bytes.Replace(template.RawIssuer, []byte(name), []byte(strings.ToUpper(name)), 1)
+	})
+	c.importCA("team", namesake, nil)
+	c.addAdmin("lead", "team")
+	template.SerialNumber, template.AuthorityKeyId = big.NewInt(7), nil
+	issuer := &x509.Certificate{RawSubject: template.RawIssuer}
+	cert := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, template, issuer, template.PublicKey, namesake.Key))))
+	c.report(c.as("lead"), reportWithKeys, cert)
+	c.wantVersion("release", lifecycle.Active)
 }
 
 func TestSamePublicKeyStopsNoKey(t *testing.T) {
