@@ -161,7 +161,8 @@ func (r *seriesReader) releaseSeries(c *lifecycle.Certificate, hold *lifecycle.C
 		return nil
 	}
 	for _, m := range r.seriesOf(c).members {
-		if m.State == lifecycle.CertHeld && m.Revocation.At == hold.At {
+		heldTogether := m.State == lifecycle.CertHeld && m.Revocation.At == hold.At
+		if heldTogether && r.x.onCRL(m.Certificate) { // an expired one may have been pruned
 			r.x.release(m.Certificate)
 			released = append(released, m.Certificate)
 		}

@@ -245,6 +245,22 @@ func TestReleaseEndsHoldsThatBeganTogether(t *testing.T) {
 	r.wantValid("old", "current")
 }
 
+func TestReleaseSkipsPrunedMembers(t *testing.T) {
+	r := newRenewals(t, command.MaxFormat)
+	r.first("old")
+	r.pass(20 * lifecycle.Day)
+	r.renew("old", "current", keepingKey)
+	r.ok(r.revocation("current", lifecycle.CertificateHold))
+	r.pass(11 * lifecycle.Day)
+	r.ok(r.crlCommand(1, "after the first has expired"))
+	withArchive(r.pki).mustSystem(&command.PruneRevoked{Serials: []lifecycle.Serial{r.forms["old"].serial}})
+	r.ok(&command.ReleaseCertificates{Serials: []lifecycle.Serial{r.forms["current"].serial}})
+	r.wantValid("current")
+	if got := r.l.View().CertTally(r.kid(corp, 1, 0)).OnCRL; got != 0 {
+		t.Errorf("the CRL is empty, and its count is %d", got)
+	}
+}
+
 func TestRepeatedRevocationEndsItsSurvivors(t *testing.T) {
 	r := newRenewals(t, command.Format9)
 	r.first("old")
