@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/requesttime"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -78,7 +79,7 @@ func (d *Service) Revoke(ctx context.Context, m Message) error {
 		return d.revokeUntracked(ctx, s, m.Issuer, cert, reason)
 	case string(c.Issuer) != m.Issuer:
 		return refuse(NotFound, "issuer %s has no such certificate", m.Issuer)
-	case c.State == lifecycle.CertRevoked && (!reason.IsCompromise() || c.Revocation.Reason.IsCompromise()):
+	case c.State == lifecycle.CertRevoked && !escalates(v, c, reason):
 		return refuse(AlreadyRevoked, "the certificate was revoked at %s (%s)", c.Revocation.At, c.Revocation.Reason)
 	}
 	caller := authority.Caller{Principal: c.Requester, Person: c.Person, PersonSub: c.PersonSub, Remote: s.remote}
@@ -102,6 +103,14 @@ func (d *Service) Revoke(ctx context.Context, m Message) error {
 		d.awaitFence(ctx, r)
 	}
 	return err
+}
+
+// escalates reports whether a reason says more than the one for which c was revoked.
+func escalates(v *state.View, c *lifecycle.Certificate, reason lifecycle.Reason) bool {
+	if !c.Revocation.Reason.IsCompromise() {
+		return reason.IsCompromise()
+	}
+	return v.BlocksKey(c, reason) && !v.BlocksKey(c, c.Revocation.Reason)
 }
 
 // reasonOf reads a code of RFC 5280 section 5.3.1. A hold is none that a client could end.

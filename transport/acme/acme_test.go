@@ -294,6 +294,22 @@ func TestRevoke(t *testing.T) {
 	}
 }
 
+func TestKeyCompromiseFollowsReportOfIssuer(t *testing.T) {
+	f := newFixture(t)
+	c := f.account("web-01")
+	key := newKey(t)
+	leaf, _ := c.obtain(key, nil, "db.corp.test")
+	serial := lifecycle.Serial(leaf.SerialNumber.Bytes())
+	f.ledger.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: serial, Reason: lifecycle.CACompromise}}})
+
+	report := map[string]any{"certificate": base64.RawURLEncoding.EncodeToString(leaf.Raw), "reason": lifecycle.KeyCompromise.Code()}
+	holder := &client{fixture: f, key: key}
+	if r := holder.post(base+"/revoke-cert", report); r.status != http.StatusOK {
+		t.Fatalf("%d %s", r.status, r.body)
+	}
+	refused(t, holder.post(base+"/revoke-cert", report), acme.AlreadyRevoked, "keyCompromise")
+}
+
 // certID is RFC 9773 section 4.1.
 func certID(c *x509.Certificate) string {
 	return base64.RawURLEncoding.EncodeToString(c.AuthorityKeyId) + "." + base64.RawURLEncoding.EncodeToString(c.SerialNumber.Bytes())
