@@ -91,7 +91,7 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 			if err != nil {
 				return nil, nil, err
 			}
-			c.Untracked = append(c.Untracked, it)
+			c.Untracked = append(c.Untracked, withoutUnreportedKey(v, p, it))
 		}
 		return c, nil, nil
 	})
@@ -126,6 +126,7 @@ func (s *Service) RevokeByKeyHolder(ctx context.Context, req Request, p Presente
 	if reason.IsCompromise() {
 		it.Scope = lifecycle.ScopeCluster
 	}
+	it = withoutUnreportedKey(s.View(), p, it)
 	req.Caller.Principal = keyHolderActor
 	o, err := s.proposeAs(ctx, keyHolderActor, &command.RevokeCertificates{Untracked: []command.UntrackedItem{it}})
 	s.recordOutcome(req, access.CertRevokeOwn, p.Issuer, o, err)
@@ -147,6 +148,16 @@ func (s *Service) untrackedItem(p PresentedCertificate, spec CertRevocationSpec)
 		return it, Refuse(state.CertificateExpired, "", "the certificate %q expired at %s", cmp.Or(userinput.FormatName(p.Cert.Subject), string(p.ID.Serial)), it.NotAfter)
 	}
 	return it, nil
+}
+
+// withoutUnreportedKey omits the public key from a compromise that concerns only the certificate's issuer.
+// Apply would block that key, because it cannot tell whether an untracked certificate is a CA's.
+func withoutUnreportedKey(v *state.View, p PresentedCertificate, it command.UntrackedItem) command.UntrackedItem {
+	aboutIssuer := p.SSH == nil && it.Reason.IsCompromise() && !state.ReportsKey(it.Reason, p.isCA())
+	if aboutIssuer && v.Cluster().Format >= command.Format10 {
+		it.SPKIHash = nil
+	}
+	return it
 }
 
 // untrackedScope is compromiseScope for an operator of an untracked certificate's issuer. The

@@ -29,7 +29,8 @@ func (d *Service) revokeUntracked(ctx context.Context, s *sender, issuer string,
 	if err != nil {
 		return err
 	}
-	if old != nil && old.Reason != lifecycle.CertificateHold && !old.EscalatedBy(reason, lifecycle.ScopeCluster) {
+	revoked := old != nil && old.Reason != lifecycle.CertificateHold
+	if revoked && !old.EscalatedBy(reason, lifecycle.ScopeCluster) && !d.Ledger.View().AddsUntrackedKeyReport(old, reason) {
 		return refuse(AlreadyRevoked, "the certificate was revoked at %s (%s)", old.At, old.Reason)
 	}
 	req, err := change(ctx, authority.Caller{Remote: s.remote}, s.payload)

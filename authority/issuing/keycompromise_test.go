@@ -3,6 +3,7 @@ package issuing_test
 import (
 	"bytes"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/x509"
 	"math/big"
 	"slices"
@@ -297,6 +298,20 @@ func (c *cluster) lookalike(key lifecycle.KeyID, change func(*x509.Certificate))
 	template.SerialNumber = big.NewInt(7)
 	change(template)
 	return must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, template, corp.Cert, template.PublicKey, corp.Key))))
+}
+
+func TestCACompromiseOfUntrackedLeafSparesItsKey(t *testing.T) {
+	c := newCodeCluster(t, command.MaxFormat)
+	leaf := c.lookalike("release", func(cert *x509.Certificate) { cert.PublicKey = pkitest.Key(t).Public() })
+	key := sha256.Sum256(leaf.RawSubjectPublicKeyInfo)
+	c.report(c.as("ada"), authority.CertRevocationSpec{Reason: lifecycle.CACompromise}, leaf)
+	if why := must(c.View().Compromised(key[:])); why != "" {
+		t.Errorf("a report about the issuer has blocked the key: %s", why)
+	}
+	c.report(c.as("ada"), reportWithKeys, leaf)
+	if must(c.View().Compromised(key[:])) == "" {
+		t.Error("the report of the key has not blocked it")
+	}
 }
 
 func TestOwnCertificateWithoutRecordRevokesKeyPair(t *testing.T) {

@@ -60,6 +60,10 @@ func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.C
 		if r.Reason == lifecycle.CertificateHold {
 			return unchanged()
 		}
+		if x.AddsUntrackedKeyReport(&old.CertRevocation, r.Reason) && keepsScope(old, r.Scope) {
+			merged.Reason, merged.Scope = r.Reason, r.Scope
+			changed = true
+		}
 		if r.Reason.IsCompromise() && x.completeSubject(old, c) {
 			changed = true
 		}

@@ -130,3 +130,17 @@ func TestKeyCompromiseFollowsCACompromise(t *testing.T) {
 	p.wantBlocked("web-01", f, true)
 	p.refused(state.KeyCompromised, p.again(f, "web-01"))
 }
+
+func TestRestoreKeepsCACompromiseApartFromKeyCompromise(t *testing.T) {
+	live, restored := newPKI(t), newPKI(t)
+	f := live.giveLogin("web-02")
+	restored.ok(replace(person("web-02", loginHash(f))))
+	live.ok(revokeCert(lifecycle.CACompromise, f.serial))
+	restored.reapplyAllFrom(live.fixture)
+	if why, err := restored.l.View().Compromised(hash32(f.spki)); why != "" || err != nil {
+		t.Errorf("a report about the issuer has blocked the key: %s, %v", why, err)
+	}
+	live.ok(revokeCert(lifecycle.KeyCompromise, f.serial))
+	restored.reapplyAllFrom(live.fixture)
+	restored.wantBlocked("web-02", f, true)
+}

@@ -105,7 +105,7 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 	case old.State() == lifecycle.CertHeld && row.State() == lifecycle.CertRevoked:
 		t.Held--
 		t.Revoked++
-	case old.EscalatedBy(it.Reason, it.Scope):
+	case old.EscalatedBy(it.Reason, it.Scope), x.AddsUntrackedKeyReport(&old.CertRevocation, it.Reason) && keepsScope(old, it.Scope):
 		row.At, row.InvalidityAt = old.At, cmp.Or(it.InvalidityAt, old.InvalidityAt)
 	case it.Reason.IsCompromise() && x.addsSSHKey(old, it.SSHKey): // a recovery before format 7 lost the key
 		merged, _ := mergeRevocations(&old.CertRevocation, row.CertRevocation)
@@ -119,6 +119,18 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 	t.LastNotAfter = max(t.LastNotAfter, it.NotAfter)
 	x.coldPut(TableUntracked, untrackedKey(it.ID), command.Marshal(row))
 	return row, Outcome{}
+}
+
+// AddsUntrackedKeyReport reports whether a reason declares the key of an untracked certificate compromised,
+// after a revocation that may have concerned only its issuer.
+func (r rows) AddsUntrackedKeyReport(old *lifecycle.CertRevocation, reason lifecycle.Reason) bool {
+	aboutIssuer := old.Reason.IsCompromise() && old.Reason != lifecycle.KeyCompromise
+	return r.Cluster().Format >= command.Format10 && aboutIssuer && reason == lifecycle.KeyCompromise
+}
+
+// keepsScope reports whether a scope covers all that old has blocked. Without a public key, that is nothing.
+func keepsScope(old *lifecycle.UntrackedRevocation, scope lifecycle.CompromiseScope) bool {
+	return len(old.SPKIHash) == 0 || scope >= old.Scope
 }
 
 // addsSSHKey reports whether key is the public key of which old has only the hash. The KRL needs the

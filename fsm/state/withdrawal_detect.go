@@ -347,7 +347,11 @@ func (d *detector) trackedCertificate(entry *write) {
 	switch {
 	case c.CompletedTest(): // records are never deleted, and there is a test every day; see revokeTestCertificates
 	case entry.new != nil:
-		d.add(certificateWithdrawal(c.Issuer, describeCertificate(c, d.coldGet), c.Revocation))
+		described := describeCertificate(c, d.coldGet)
+		if reason := c.Revocation.Reason; reason.IsCompromise() && !d.BlocksKey(c, reason) {
+			described.KeyHash = nil // a restore that has lost the row would block the key
+		}
+		d.add(certificateWithdrawal(c.Issuer, described, c.Revocation))
 	case entry.old != nil && c.Revocation == nil:
 		w := certificateWithdrawal(c.Issuer, describeCertificate(c, d.coldGet), decodeRow[lifecycle.Certificate](d.tx, row.old).Revocation)
 		w.Kind, w.By = lifecycle.CertificateReleased, ""
