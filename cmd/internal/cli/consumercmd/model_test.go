@@ -439,7 +439,12 @@ func (w *world) stopListener(l *listener) {
 	}
 	for _, c := range tested {
 		w.seen["tested through an outage"]++
-		if m := w.machine(c); m.State != lifecycle.VerifierTested && w.faults == faults {
+		m := w.machine(c)
+		n := slices.IndexFunc(m.EndpointList(), func(e wire.VerifierEndpoint) bool { return e.Target == l.url })
+		if n >= 0 && !w.verifiesJWTs { // the other listener may have changed, so that its test cannot be repeated
+			m.State, m.Detail = m.EndpointList()[n].State, m.EndpointList()[n].Detail
+		}
+		if m.State != lifecycle.VerifierTested && w.faults == faults {
 			w.broken("outage", "a closed port has changed %s from tested to %s: %s", c.name, m.State, m.Detail)
 		}
 	}
