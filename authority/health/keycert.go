@@ -48,7 +48,7 @@ func (c Cluster) keyCertificateDefect(k *lifecycle.Key, h Holder) (cause, next s
 		}
 		return fmt.Sprintf("%s has not issued one", k.Issuer), automatic
 	case cert.Imported(): // see importProblems
-	case cert.Revocation != nil && cert.Revocation.Reason.IsCompromise():
+	case cert.Revocation != nil && cert.Revocation.Reason == lifecycle.KeyCompromise:
 		return "the certificate is revoked", RevocationHint(c.View, k.ID, lifecycle.KeyCompromise)
 	case cert.Revocation != nil:
 		return "the certificate is revoked", rotateHint(k)

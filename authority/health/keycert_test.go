@@ -34,6 +34,9 @@ func init() {
 		ruleCase{code, critical(key, "tsa", "the certificate is revoked\nchancery key rotate tsa"), tsa(func(w *world) {
 			w.pki.Revoke(w.View().Instance(pkitest.TSAName, 1, w.nodes[0]).Certificate.Serial, lifecycle.Superseded)
 		})},
+		ruleCase{code, critical(key, "tsa", "the certificate is revoked\nchancery key rotate tsa"), tsa(func(w *world) {
+			w.pki.Revoke(w.View().Instance(pkitest.TSAName, 1, w.nodes[0]).Certificate.Serial, lifecycle.CACompromise)
+		})},
 		ruleCase{code, nil, tsa(func(w *world) { revoke(pkitest.CorpName)(w); revoke(pkitest.TSAName)(w) })},
 		ruleCase{code, nil, uncertified(30 * time.Second)},
 		ruleCase{code, warns(key, "tsa", "on node2, so timestamp requests fail there: corp has not issued one"), uncertified(time.Hour)},

@@ -202,6 +202,7 @@ func TestCACompromiseOfCodeCertificateSparesItsKey(t *testing.T) {
 	c := newCodeCluster(t, command.MaxFormat)
 	c.report(c.as("ada"), authority.CertRevocationSpec{Reason: lifecycle.CACompromise}, c.ownCertificate("release", 0))
 	c.wantVersion("release", lifecycle.Active)
+	c.wantReported()
 }
 
 func TestEarlierReportsApplyFromFormat10(t *testing.T) {

@@ -95,7 +95,7 @@ func (k KeyReports) Of(i *lifecycle.Instance, sshHash []byte) (*KeyReport, error
 				if err != nil {
 					return err
 				}
-				if c == nil || c.Revocation == nil || !c.Revocation.Reason.IsCompromise() {
+				if c == nil || c.Revocation == nil || !k.view.BlocksKey(c, c.Revocation.Reason) {
 					continue
 				}
 				report = &KeyReport{Serial: lifecycle.NewRawSerial(serial[:]), Reason: c.Revocation.Reason}
