@@ -58,6 +58,9 @@ func (w *world) revoke(c *certificate, reason lifecycle.Reason) bool {
 		w.checkKeyRevoked(c, reason)
 	}
 	c.markRevoked(reason)
+	if isCompromise(reason) && c.isCross() && w.format < command.Format9 {
+		c.key.suspected = true // only the operator revokes the root's key, or the raise to format 10
+	}
 	if c.key != nil && c != c.key.current {
 		w.done["revoke-other-cert"] = true
 	}

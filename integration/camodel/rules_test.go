@@ -104,6 +104,7 @@ func (w *world) checkEndedKeys() {
 		switch {
 		case !c.key.ended && !c.key.suspected:
 		case c.lost():
+		case c.isRoot() && c.key.suspected && w.format < command.Format10 && w.reportsKey(pendingProblems, c.key):
 		case slices.Contains(w.published.roots, c.Certificate):
 			broken("ended-root", "%s is compromised or distrusted, but /roots.pem has it", c.key)
 		case c.signer.ended: // the certificates of the signer decide
