@@ -267,7 +267,6 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "cert.release: by PEM", body: `{"certificates":[$heldPEM]}`, want: only(keyManagers)},
 		{name: "cert.release", body: `{"issuer":"$t-ca","serials":["$heldSerial"]}`, want: only(keyManagers)},
 		{name: "cert.release: through another issuer", body: `{"issuer":"bob-ca","serials":["$heldSerial"]}`, want: expect{"certificate_not_found": asOtherTenant | asAdmin | asOperator}},
-		// cert.read and consumer.read are not limited to the keys of a role.
 		{name: "issuer.list", shows: "$t-ca", want: eventList},
 		{name: "issuer.show", object: "$t-ca", want: only(keyReaders | asSession)},
 		{name: "issuer.affected", object: "$t-ca?node=n1", want: only(keyReaders)},

@@ -218,6 +218,7 @@ func (c *call) consumerView(con *lifecycle.Consumer, accepting *health.Acceptanc
 		Keys: []wire.ConsumerKey{}, Waivers: []wire.Waiver{}, Created: origin(con.Created), EnrolledAt: wire.Time(con.EnrolledAt),
 		RetiredAt: wire.Time(con.RetiredAt), RetiredBy: wire.Text(con.RetiredBy), Revision: con.Rev, Ephemeral: con.Ephemeral,
 		ClientsOnly: con.ClientsOnly, NoProbe: con.NoProbe}
+	w.HiddenKeys = len(c.snap.Consumer(con.Name).Keys) - len(con.Keys)
 	if t := c.snap.TestIdentity(con.Name); t != nil {
 		w.TestIdentity, w.TestCredentials = (*wire.TestIdentity)(command.TestIdentityOf(t)), testCredentials(c.snap.View, con)
 	}

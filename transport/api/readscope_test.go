@@ -156,6 +156,8 @@ func TestConsumersAreReadByKeyPattern(t *testing.T) {
 		c.wantShown("of-mesh", path, `"corp"`, false)
 		c.wantShown("of-mesh", path, "private", false)
 		c.wantShown("admin", path, "private", true)
+		c.wantShown("of-mesh", path, `"hidden_keys":1`, true)
+		c.wantShown("admin", path, "hidden_keys", false)
 	}
 	c.wantShown("of-mesh", wire.PathConsumers+"?key=corp", `"edge"`, false)
 	c.wantShown("edge", path, `"corp"`, true)

@@ -124,6 +124,9 @@ type ConsumerView struct {
 	TestCredentials *TestCredentials `json:"test_credentials,omitempty"` // set with TestIdentity
 	ClientsOnly     bool             `json:"clients_only,omitempty"`
 	NoProbe         bool             `json:"no_probe,omitempty"`
+
+	// HiddenKeys is the number of keys that Keys omits, because the caller may not read their consumers.
+	HiddenKeys int `json:"hidden_keys,omitempty"`
 }
 
 // Waiver lets one version pass one gate without a consumer's confirmation.

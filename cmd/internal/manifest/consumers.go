@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/consumerrule"
@@ -98,6 +99,10 @@ func (p *planner) planRegistration(name string, e *entry[Consumer]) (Registratio
 	if hasDetails && want.ProbeAs == "" {
 		p.addf(e.at, "probe_dns, probe_uris, probe_audience and probe_issuer require probe_as")
 	}
+	if read.HiddenKeys > 0 {
+		p.checkSharedConsumer(e, have, want, read.HiddenKeys)
+		return want, nil
+	}
 	action, fields := compare(exists, have, &want)
 	if action == "" {
 		return want, nil
@@ -150,6 +155,22 @@ func (p *planner) planProbeOptions(c *Change, at path, have Registration, record
 		c.intent = &command.RegisterConsumer{Consumer: record}
 	case !record.TestIdentity.Equal(translate.TestIdentity(have.testIdentity())):
 		p.plan.Warnf("%s gets a new test identity; if its probe needs a key or JWTs, run chancery consumer register %s --again --out FILE, and enrol again", at, record.Name)
+	}
+}
+
+// checkSharedConsumer requires that the file matches a consumer of which the caller cannot read some keys.
+// A change would need a role on those keys too.
+func (p *planner) checkSharedConsumer(e *entry[Consumer], have, want Registration, hidden int) {
+	unreadable := slices.DeleteFunc(without(want.Keys, have.Keys), func(key string) bool {
+		return p.state.decide(permission.ConsumerRead, key).Allowed
+	})
+	have.Keys = slices.Concat(have.Keys, unreadable)
+	action, _ := compare(true, have, &want)
+	switch {
+	case action != "", e.set["keys"] && len(unreadable) != hidden:
+		p.addf(e.at, "the file differs from this consumer, which also has keys that your roles do not cover: ask an admin of all its keys to apply the file")
+	case len(unreadable) > 0:
+		p.plan.Warnf("%s: your roles do not cover %s, so the consumer may have other keys instead", e.at, strings.Join(unreadable, ", "))
 	}
 }
 

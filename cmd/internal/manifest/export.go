@@ -71,7 +71,7 @@ func (d *Document) AddConsumers(s *State) {
 		read := s.consumers[name]
 		r := registrationOf(&read)
 		switch {
-		case read.RetiredAt != 0, slices.ContainsFunc(r.Keys, func(key string) bool { return !s.keyNames[key] }):
+		case read.RetiredAt != 0, read.HiddenKeys > 0, slices.ContainsFunc(r.Keys, func(key string) bool { return !s.keyNames[key] }):
 		case s.seesCluster():
 			d.add(Consumers, name, Consumer{r, s.loginOf(name)}, "")
 		default: // an empty list would remove the JWT rules that the caller cannot read
