@@ -123,7 +123,11 @@ func (v *View) FindCertificates(q CertQuery) (page CertPage, err error) {
 		if err != nil {
 			return page, err
 		}
-		if !slices.ContainsFunc(f.prefixes, func(prefix string) bool { return strings.HasPrefix(at, string(f.table)+"\x00"+prefix) }) {
+		prefixes := f.prefixes
+		if strings.HasPrefix(string(raw), nameCursorPrefix) {
+			prefixes = []string{""} // an error would reveal whether the name of any certificate matches the query
+		}
+		if !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(at, string(f.table)+"\x00"+prefix) }) {
 			return page, ErrCursor
 		}
 		f.from = at[len(f.table)+1:]

@@ -116,6 +116,21 @@ func TestCertificateCursorContainsNoName(t *testing.T) {
 	}
 }
 
+func TestCertificateCursorConfirmsNoName(t *testing.T) {
+	c := newEdgeCluster(t)
+	c.addReader("of-corp", lifecycle.Signer, "corp")
+	c.addReader("outside", lifecycle.Signer, "other")
+	c.pki.Issue(0, "a.corp.test")
+	c.pki.Issue(0, "b.corp.test")
+	first := get[wire.List[wire.Certificate]](t, c.ask("of-corp", "GET", wire.PathCertificates+"?subject=*.corp.test&limit=1", nil))
+	if first.Next == "" {
+		t.Fatal("the first page has no cursor")
+	}
+	for _, guess := range []string{"a*", "b*", "c*"} {
+		c.wantShown("outside", wire.PathCertificates+"?subject="+guess+"&cursor="+string(first.Next), `"items":[]`, true)
+	}
+}
+
 func TestProfilesAreReadByThoseWhoMayUseThem(t *testing.T) {
 	c := newEdgeCluster(t)
 	c.addReader("of-corp", lifecycle.Signer, "corp")
