@@ -297,8 +297,13 @@ func (c *call) listCertificates() (any, error) {
 	q := state.CertQuery{Name: c.query.Get(wire.QueryName), Requester: c.query.Get(wire.QueryActor), Issuer: lifecycle.KeyID(c.query.Get(wire.QueryIssuer)),
 		Profile: c.query.Get(wire.QueryProfile), Cursor: c.query.Get(wire.QueryCursor), Limit: min(limit, state.MaxCertPage), Archived: true}
 	q.OtherNames = pki.NormalForms(q.Name)
+	hidMatch := false
 	if !c.reads().allCAs {
-		q.Visible = c.reads().certificate
+		q.Visible = func(cert *lifecycle.Certificate) bool {
+			visible := c.reads().certificate(cert)
+			hidMatch = hidMatch || !visible
+			return visible
+		}
 	}
 	if q.Node, err = c.nodeID(c.query.Get(wire.QueryNode)); err != nil {
 		return nil, err
@@ -333,6 +338,12 @@ func (c *call) listCertificates() (any, error) {
 	var page state.CertPage
 	if !strings.HasPrefix(q.Cursor, importedCursor) {
 		page, err = c.findByEnd(q)
+	}
+	// An empty list would end the response to a leak with success. With a name, the error would confirm it.
+	isEmpty := q.Cursor == "" && page.Next == "" && len(page.Certificates) == 0
+	if err == nil && isEmpty && hidMatch && q.Derived != nil && q.Name == "" {
+		return nil, wire.Errorf(wire.Denied, "%s has no role on the CAs that issued the certificates of this source", c.caller.Principal).
+			WithHint("ask an admin or operator of all keys")
 	}
 	list, err := c.foundCertificates(page, err)
 	if q.ToRenew {

@@ -60,6 +60,23 @@ func TestCertificatesAreReadByKeyPattern(t *testing.T) {
 	c.wantShown(ofMesh, wire.Path(wire.PathIssuer, "root"), `"name":"root"`, true)
 }
 
+func TestSourceWithOnlyHiddenCertificatesIsDenied(t *testing.T) {
+	c := newEdgeCluster(t)
+	c.pki.Sibling("mesh")
+	c.addReader("of-corp", lifecycle.Operator, "corp")
+	c.addReader("of-mesh", lifecycle.Operator, "mesh")
+	leaf := c.pki.Issue(0, "secret.corp.test")
+	row, err := c.ledger.View().Certificate(leaf.Serial())
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := wire.PathCertificates + "?" + wire.QuerySource + "=node:" + string(row.Node) + "&" + wire.QueryProfile + "=" + row.Profile
+	c.wantShown("of-corp", path, "secret.corp.test", true)
+	_ = refused(t, c.ask("of-mesh", "GET", path, nil), wire.Denied)
+	c.wantShown("of-mesh", path+"&issuer=mesh", `"items":[]`, true)
+	c.wantShown("of-mesh", path+"&subject=secret*", `"items":[]`, true)
+}
+
 func TestStatusNamesOnlyReadableCertificates(t *testing.T) {
 	n := start(t)
 	ca, _ := n.rootOn("node2")
