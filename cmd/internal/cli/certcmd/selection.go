@@ -75,9 +75,14 @@ func (sel *selection) addRow(row *wire.Certificate) error {
 	return nil
 }
 
-// needsFile reports whether a lookup found no record, or a revocation without the public key.
+// needsFile reports whether a lookup found no record, or a revocation without the public key. A record
+// that the caller may not read counts as none, because the file may have the serial number of another CA's
+// certificate. The cluster then authorizes the request for the CA that signed the file.
 func needsFile(row *wire.Certificate, err error) bool {
-	return wire.CodeOf(err) == wire.CertificateNotFound || err == nil && row.Revocation != nil && row.SPKISHA256 == ""
+	if err != nil {
+		return wire.CodeOf(err) == wire.CertificateNotFound || wire.CodeOf(err) == wire.Denied
+	}
+	return row.Revocation != nil && row.SPKISHA256 == ""
 }
 
 // sshCertificateIn returns the SSH certificate in a regular file, or nil. It does not consume pipes.
