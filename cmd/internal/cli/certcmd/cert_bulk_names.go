@@ -44,7 +44,10 @@ func (f filterCheck) issuer() error {
 	if name == "" {
 		return nil
 	}
-	if _, err := f.c.Issuer(f.s.Ctx, name); wire.CodeOf(err) != wire.IssuerNotFound {
+	switch _, err := f.c.Issuer(f.s.Ctx, name); {
+	case err == nil:
+		return f.checkReadsCertificatesOf(name)
+	case wire.CodeOf(err) != wire.IssuerNotFound:
 		return err
 	}
 	own, err := f.readableCAs()
@@ -54,8 +57,22 @@ func (f filterCheck) issuer() error {
 	return unknownName(wire.IssuerNotFound, "issuer", name, own)
 }
 
+// checkReadsCertificatesOf fails if the selection may be empty only because the issuer's certificates are
+// hidden from the caller, as those of a parent CA are.
+func (f filterCheck) checkReadsCertificatesOf(issuer string) error {
+	who, err := identifyCaller(f.s)
+	if err != nil {
+		return err
+	}
+	if len(who.requester(issuer).Roles) > 0 || f.s.String("requester") == who.Principal {
+		return nil
+	}
+	return wire.Errorf(wire.Denied, "nothing was revoked: %s has no role on %s, and cannot search its certificates", who.Principal, issuer).
+		WithHint("ask an admin or operator of %s to revoke them", issuer)
+}
+
 // readableCAs returns the CAs that the caller's roles cover. The list of issuers would also
-// contain those of other tenants.
+// contain their parents, and no SSH CAs.
 func (f filterCheck) readableCAs() ([]string, error) {
 	names, err := listNames(f, (*client.Client).Keys, func(k wire.KeySummary) string {
 		if k.Purpose != lifecycle.ForCertificate && k.Purpose != lifecycle.ForSSH {

@@ -51,3 +51,21 @@ func TestRevokeFileWithSerialOfHiddenCertificate(t *testing.T) {
 		t.Errorf("got %+v, and the request %+v", got, sent)
 	}
 }
+
+func TestRevokeByFilterFailsForIssuerWithHiddenCertificates(t *testing.T) {
+	for issuer, want := range map[string]string{"pay-ca": "no certificate matched", "root": "lead has no role on root"} {
+		got := clitest.RunArgs(t, func(w http.ResponseWriter, r *http.Request) {
+			switch r.URL.Path {
+			case wire.PathWhoAmI:
+				clitest.Respond(w, wire.WhoAmI{Principal: "lead", Roles: []string{"admin:pay-*"}})
+			case wire.PathCertificates:
+				clitest.Respond(w, wire.List[wire.Certificate]{})
+			default:
+				clitest.Respond(w, wire.Issuer{Name: issuer})
+			}
+		}, "cert", "revoke", "--issuer", issuer, "--reason", "keyCompromise", "--yes")
+		if (got.Code == 0) != (issuer == "pay-ca") || !strings.Contains(got.Stderr, want) {
+			t.Errorf("%s: got %+v, want %q", issuer, got, want)
+		}
+	}
+}
