@@ -139,7 +139,7 @@ func subjectOf(ca *lifecycle.CACert) []byte {
 	return facts.Subject
 }
 
-// SetIssuer changes the terms of an issuer's next CA certificates, CRLs and OCSP answers.
+// SetIssuer changes an issuer's limits, and the settings of its next CA certificates, CRLs and OCSP responses.
 func (s *Service) SetIssuer(ctx context.Context, req Request, name string, terms lifecycle.IssuerTerms) (Result, error) {
 	return s.changeIssuer(ctx, req, name, func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := pki.CheckTerms(&terms); err != nil {

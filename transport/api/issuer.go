@@ -32,7 +32,7 @@ func init() {
 		})))
 	declare(reading[wire.List[wire.Issuer]]("issuer.list", wire.PathIssuers, "List issuers in name order", (*call).listIssuers, paged...).forConsole())
 	declare(reading[wire.Issuer]("issuer.show", wire.PathIssuer, "An issuer with the CA certificates of its instances", (*call).showIssuer).forConsole())
-	declare(changing("issuer.set", wire.PathIssuerTerms, "Change what the next CA certificates, CRLs and OCSP answers are made by", (*call).setIssuer,
+	declare(changing("issuer.set", wire.PathIssuerTerms, "Change an issuer's limits, and the settings of its next CA certificates, CRLs and OCSP responses", (*call).setIssuer,
 		effects(func(p *planned, c *command.SetIssuer) {
 			if is := p.v.Issuer(c.Issuer); is != nil {
 				differences(p.say, "issuer "+string(is.Name), is.IssuerTerms, c.Terms, "unset")
