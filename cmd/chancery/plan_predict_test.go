@@ -51,6 +51,7 @@ func (p *prediction) readOperation(plan []byte) {
 	for _, c := range p.op.Revoked {
 		p.revokeCertificates(p.op.Reason, append(c.AlsoRevoked, c.Serial))
 	}
+	p.revokeCertificates(p.op.Reason, p.op.AlsoRevoked)
 	p.readEffects(p.op.Effects)
 	p.readLoss(p.op.Loss)
 	if live := p.op.LiveCertificates; live != nil {

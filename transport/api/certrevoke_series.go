@@ -49,9 +49,6 @@ func addAlsoRevoked(op *wire.Operation, v *state.View, r authority.Result, sel a
 	if err != nil {
 		return fmt.Errorf("list the revoked certificates: %w", err)
 	}
-	if op.Plan && op.AlsoRevokedCount > 0 {
-		op.Effects = append(op.Effects, fmt.Sprintf("their series of renewals and their public keys add %d more", op.AlsoRevokedCount))
-	}
 	return nil
 }
 
