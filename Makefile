@@ -111,7 +111,7 @@ release-check: ## the checks that the released commit must pass; resumes where i
 
 # CONTRIBUTING.md lists the area of each.
 PERIODIC_CHECKS := race-daemon fuzz zlint simulation integration seeded-faults recovery-model ca-model apply-test \
-  verifier-model rotations ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test bench-release
+  verifier-model series-model rotations ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test bench-release
 
 .PHONY: periodic
 periodic: ## the checks that must pass once per release; takes hours, and resumes where it stopped (root)
@@ -255,6 +255,10 @@ ca-model: ## 10,000 random CA hierarchies, compared with an independent model
 .PHONY: verifier-model
 verifier-model: ## 10,000 random histories of a probed service, compared with the report
 	go test -count=1 -timeout 0 -run 'TestVerifierModel$$' ./cmd/internal/cli/consumercmd -verifier-seeds 10000
+
+.PHONY: series-model
+series-model: ## 10,000 random histories of renewals, thefts and revocations, compared with an independent model
+	go test -count=1 -timeout 0 -run 'TestSeriesModel$$' ./cmd/internal/seriesmodel -series-seeds 10000
 
 .PHONY: rotations
 rotations: ## rotate an artifact, a JWT, an SSH and a CA key 1,000 times each, with agents and a simulated clock
