@@ -302,10 +302,12 @@ func (w *world) byListFile(r *revocationRequest, target *certificate) bool {
 	return target.onRecord() && listable(target)
 }
 
-// byFilter selects the matching certificates whose status the revocation would change.
+// byFilter selects the matching certificates whose status the revocation would change, or whose key it
+// would report.
 func (w *world) byFilter(r *revocationRequest, value string, match func(*certificate) bool) bool {
 	r.selected = w.judge.find(func(c *certificate) bool {
-		return match(c) && c.onRecord() && !w.judge.expired(c) && statusAfter(c, r.reason) != c.status
+		reportsKey := r.reason == keyCompromise && !r.onlySelected && !c.key.reported
+		return match(c) && c.onRecord() && !w.judge.expired(c) && (reportsKey || statusAfter(c, r.reason) != c.status)
 	})
 	r.isBulk = true
 	w.useCLI(r, r.selector, value)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -83,7 +84,7 @@ func (b *bulk) add(c *wire.Certificate) {
 
 // include selects a certificate, unless it is one of the cluster's own and was not asked for.
 func (b *bulk) include(c *wire.Certificate) {
-	if b.spares && (c.CA || c.Profile == lifecycle.ProfileCA || c.Profile == lifecycle.ProfileOCSP) || b.sparesNodes && lifecycle.IsNodeTLS(c.Profile, c.Requester) {
+	if b.isSpared(c) {
 		b.Skipped["profile "+c.Profile]++
 		if len(b.Spared) < sampleSize {
 			b.Spared = append(b.Spared, fmt.Sprintf("%s %s (%s)", c.Serial, certNames(c), c.Profile))
@@ -102,6 +103,11 @@ func (b *bulk) include(c *wire.Certificate) {
 	if len(b.Sample) < sampleSize {
 		b.Sample = append(b.Sample, c.Serial+" "+certNames(c))
 	}
+}
+
+func (b *bulk) isSpared(c *wire.Certificate) bool {
+	isCAOrResponder := c.CA || c.Profile == lifecycle.ProfileCA || c.Profile == lifecycle.ProfileOCSP
+	return (b.spares && isCAOrResponder) || (b.sparesNodes && lifecycle.IsNodeTLS(c.Profile, c.Requester))
 }
 
 // wantsBulk reports whether a file or a filter names the certificates.
@@ -133,11 +139,12 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	b.sparesNodes = s.String("profile") == ""
 	b.spares = b.sparesNodes && !s.Bool("ca-cert")
 	if s.String("file") != "" {
-		if err = listedIn(s, c, b); err == nil {
-			err = selectEnded(s, c, in, b)
-		}
+		err = listedIn(s, c, b)
 	} else {
 		err = filtered(s, c, b)
+	}
+	if err == nil && (s.String("file") != "" || filtersReportKeys(s, b.reason)) {
+		err = selectEnded(s, c, in, b)
 	}
 	if len(b.seen) == 0 {
 		if err = (filterCheck{s, c}).explainSelection(err); err == nil {
@@ -324,14 +331,24 @@ func filtered(s *cmdutil.Session, c *client.Client, b *bulk) error {
 	}
 	progress := s.StartProgress("finding certificates")
 	defer progress.Stop()
-	for _, status := range []string{"good", wire.CertificateOnHold} {
+	statuses := []string{wire.Good, wire.CertificateOnHold}
+	if filtersReportKeys(s, b.reason) {
+		statuses = append(statuses, wire.Revoked)
+	}
+	for _, status := range statuses {
+		query := append(slices.Clip(opts), client.Query(wire.QueryState, status))
+		add := b.add
+		if status == wire.Revoked {
+			query = append(query, client.Query(wire.QueryLasts, time.Now().UTC().Format(time.RFC3339)))
+			add = b.addUnreported
+		}
 		for cursor, more := "", true; more; {
-			page, err := c.Certificates(s.Ctx, slices.Concat(opts, []client.Option{client.Query(wire.QueryState, status), client.Page(wire.MaxListLimit, cursor)})...)
+			page, err := c.Certificates(s.Ctx, append(slices.Clip(query), client.Page(wire.MaxListLimit, cursor))...)
 			if err != nil {
 				return err
 			}
 			for i := range page.Items {
-				b.add(&page.Items[i])
+				add(&page.Items[i])
 			}
 			if cursor == "" && status == "good" {
 				b.Warnings = append(b.Warnings, page.Warnings...)

@@ -10,10 +10,29 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// A file can list a certificate that has expired or is already revoked. Revoking it still has an effect if
-// its series has valid members, or if it reports the key as compromised. Only the cluster can tell.
+// A selection can contain a certificate that has expired or is already revoked. Revoking it still has an
+// effect if its series has valid members, or if it reports the key as compromised.
 
-// noteEnded remembers a skipped certificate whose revocation may have such an effect.
+// filtersReportKeys reports whether the filters also select revoked certificates.
+func filtersReportKeys(s *cmdutil.Session, reason lifecycle.Reason) bool {
+	return reason == lifecycle.KeyCompromise && !selectsWhatRenewalsCorrect(s)
+}
+
+// addUnreported is add for a revoked certificate that matches the filters of a keyCompromise. Unless that
+// was its reason, the key can still sign, log in and be certified.
+func (b *bulk) addUnreported(c *wire.Certificate) {
+	r, id := c.Revocation, c.Issuer+" "+c.Serial
+	switch {
+	case r == nil || r.Reason == lifecycle.KeyCompromise || r.Unrecorded || c.SPKISHA256 == "" || b.isSpared(c) || b.seen[id]:
+	case r.Reason.IsCompromise(): // it may have reported the key already
+		b.add(c)
+	default:
+		b.seen[id] = true
+		b.include(c)
+	}
+}
+
+// noteEnded remembers a skipped certificate whose revocation may have such an effect. Only the cluster can tell.
 func (b *bulk) noteEnded(c *wire.Certificate) {
 	hasRenewals := c.Replaces != "" || c.ReplacedBy != ""
 	if b.reason.IsCompromise() || (hasRenewals && b.reason != lifecycle.Superseded) {
