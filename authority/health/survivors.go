@@ -34,10 +34,11 @@ type survivorSearch struct {
 	revoked []lifecycle.Serial
 }
 
-// survivors are the valid certificates that the revocations of one issuer for one reason would cover today.
+// survivors are the valid certificates that the revocations of one issuer for one reason and date would cover today.
 type survivors struct {
 	issuer         lifecycle.KeyID
 	reason         lifecycle.Reason
+	invalidSince   lifecycle.Instant
 	revoked, valid []string
 }
 
@@ -102,10 +103,14 @@ func groupSurvivors(all []state.Survivors) (groups []*survivors) {
 	listed := map[lifecycle.Serial]bool{}
 	for _, one := range all {
 		issuer, reason := one.Revoked.Issuer, one.Revoked.Revocation.Reason
-		at := slices.IndexFunc(groups, func(g *survivors) bool { return g.issuer == issuer && g.reason == reason })
+		var since lifecycle.Instant
+		if reason == lifecycle.KeyCompromise {
+			since = one.Revoked.Revocation.InvalidityAt
+		}
+		at := slices.IndexFunc(groups, func(g *survivors) bool { return g.issuer == issuer && g.reason == reason && g.invalidSince == since })
 		if at < 0 {
 			at = len(groups)
-			groups = append(groups, &survivors{issuer: issuer, reason: reason})
+			groups = append(groups, &survivors{issuer: issuer, reason: reason, invalidSince: since})
 		}
 		group := groups[at]
 		group.revoked = append(group.revoked, one.Revoked.Serial.String())
@@ -149,15 +154,28 @@ func (c Cluster) survivingRenewals() (problems, notices []Finding) {
 }
 
 func (s *survivors) finding(format uint64) Finding {
-	// Repeating the revocation covers exactly the survivors. Revoking one of them would cover its whole series.
-	serials, reason := s.revoked, s.reason
-	if format < command.Format10 {
-		serials, reason = s.valid, lifecycle.CessationOfOperation
-	}
-	return Finding{Topic: AboutKey, Subject: string(s.issuer), Problem: Problem{
-		Code: codeRenewalsSurvive,
+	return Finding{Topic: AboutKey, Subject: string(s.issuer), Problem: Problem{Code: codeRenewalsSurvive, Hint: s.command(format),
 		Message: fmt.Sprintf("certificates of %s were revoked for %s without their series of renewals; still valid (%d): %s",
-			s.issuer, s.reason, len(s.valid), strings.Join(s.valid[:min(len(s.valid), maxSerialsInHint)], " ")),
-		Hint: fmt.Sprintf("chancery cert revoke %s --reason %s", strings.Join(serials[:min(len(serials), maxSerialsInHint)], " "), reason),
-	}}
+			s.issuer, s.reason, len(s.valid), firstSerials(s.valid))}}
+}
+
+// command returns the command that revokes the survivors, or the first of them.
+func (s *survivors) command(format uint64) string {
+	if format < command.Format10 {
+		reason := s.reason
+		if reason.IsCompromise() { // their keys were not reported
+			reason = lifecycle.CessationOfOperation
+		}
+		return fmt.Sprintf("chancery cert revoke %s --reason %s", firstSerials(s.valid), reason)
+	}
+	// Repeating the revocation covers exactly the survivors. Revoking one of them would cover its whole series.
+	repeat := fmt.Sprintf("chancery cert revoke %s --reason %s", firstSerials(s.revoked), s.reason)
+	if s.invalidSince != 0 {
+		repeat += " --invalid-since " + s.invalidSince.String()
+	}
+	return repeat
+}
+
+func firstSerials(serials []string) string {
+	return strings.Join(serials[:min(len(serials), maxSerialsInHint)], " ")
 }

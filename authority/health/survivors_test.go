@@ -20,6 +20,14 @@ func init() {
 	}
 	ruleCases = append(ruleCases,
 		ruleCase{code, warns(key, "corp", "--reason keyCompromise"), revokeBeforeUpgrade(lifecycle.KeyCompromise)},
+		ruleCase{code, warns(key, "corp", "--reason keyCompromise --invalid-since 20"), func(w *world) {
+			w.pki = pkitest.NewPKIWithFormat(w.t, command.Format9, len(w.nodes))
+			w.Ledger, w.nodes = w.pki.Ledger, w.pki.Nodes
+			stolen, theft := w.pki.Issue(0, "web.test"), w.Clock().At()
+			w.pki.Renew(0, stolen)
+			report := command.RevokeItem{Serial: lifecycle.Serial(stolen.Cert.SerialNumber.Bytes()), Reason: lifecycle.KeyCompromise, InvalidityAt: theft}
+			w.do(&command.RevokeCertificates{Items: []command.RevokeItem{report}}, &command.RaiseFormat{Format: command.Format10})
+		}},
 		ruleCase{code, nil, revokeBeforeUpgrade(lifecycle.Superseded)},
 	)
 }

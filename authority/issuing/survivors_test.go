@@ -13,7 +13,15 @@ import (
 )
 
 func TestStatusListsSurvivorsOfEarlierRevocations(t *testing.T) {
-	for reason, level := range map[lifecycle.Reason]string{lifecycle.KeyCompromise: "problem", lifecycle.PrivilegeWithdrawn: "notice"} {
+	for reason, want := range map[lifecycle.Reason]struct {
+		level       string
+		beforeRaise lifecycle.Reason
+		survivor    lifecycle.CertState
+	}{
+		lifecycle.KeyCompromise:      {"problem", lifecycle.CessationOfOperation, lifecycle.CertRevoked},
+		lifecycle.PrivilegeWithdrawn: {"notice", lifecycle.PrivilegeWithdrawn, lifecycle.CertRevoked},
+		lifecycle.CertificateHold:    {"notice", lifecycle.CertificateHold, lifecycle.CertHeld},
+	} {
 		t.Run(string(reason), func(t *testing.T) {
 			f := buildWithFormat(t, command.Format9)
 			f.keep()
@@ -50,12 +58,12 @@ func TestStatusListsSurvivorsOfEarlierRevocations(t *testing.T) {
 			wantHints(thief)
 
 			f.revokeAs("admin", reason, state.OK, stolen)
-			wantHints(thief, fmt.Sprintf("%s: chancery cert revoke %s --reason cessationOfOperation", level, thief.Serial))
+			wantHints(thief, fmt.Sprintf("%s: chancery cert revoke %s --reason %s", want.level, thief.Serial, want.beforeRaise))
 			f.ledger.Must(t, &command.RaiseFormat{Format: command.Format10})
-			wantHints(thief, fmt.Sprintf("%s: chancery cert revoke %s --reason %s", level, stolen.Serial, reason))
+			wantHints(thief, fmt.Sprintf("%s: chancery cert revoke %s --reason %s", want.level, stolen.Serial, reason))
 
 			f.revokeAs("admin", reason, state.OK, stolen)
-			if got := f.storedCert(thief).State; got != lifecycle.CertRevoked {
+			if got := f.storedCert(thief).State; got != want.survivor {
 				t.Errorf("after the suggested command, the survivor is %s", got)
 			}
 			wantHints(thief)

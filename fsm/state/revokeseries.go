@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -119,7 +118,6 @@ func (r *seriesReader) revokeSeries(it *command.RevokeItem) []*lifecycle.Certifi
 	rev := &seriesRevocation{cert: c, reason: it.Reason, invalidSince: it.InvalidityAt, scope: it.Scope, index: r.x.index}
 	if c.State == lifecycle.CertRevoked {
 		rev.index = c.Revocation.Index
-		rev.invalidSince = cmp.Or(it.InvalidityAt, c.Revocation.InvalidityAt)
 	}
 	return r.revokeCovered(rev, c.Serial.String())
 }
@@ -154,15 +152,15 @@ func (r *seriesReader) revokeCovered(rev *seriesRevocation, serial string) (revo
 	return revoked
 }
 
-// releaseSeries ends the holds in the series of c that began with its own, and returns those certificates.
-// It compares the times of the holds, because a restore keeps those and not the entries.
+// releaseSeries ends the holds in the series of c that began with its own or later, and returns those
+// certificates. A repeated hold adds later ones. It compares the times, because a restore keeps those and not the entries.
 func (r *seriesReader) releaseSeries(c *lifecycle.Certificate, hold *lifecycle.CertRevocation) (released []*lifecycle.Certificate) {
 	if r.x.Cluster().Format < command.Format10 || !hasRenewals(c) {
 		return nil
 	}
 	for _, m := range r.seriesOf(c).members {
-		heldTogether := m.State == lifecycle.CertHeld && m.Revocation.At == hold.At
-		if heldTogether && r.x.onCRL(m.Certificate) { // an expired one may have been pruned
+		heldSince := m.State == lifecycle.CertHeld && m.Revocation.At >= hold.At
+		if heldSince && r.x.onCRL(m.Certificate) { // an expired one may have been pruned
 			r.x.release(m.Certificate)
 			released = append(released, m.Certificate)
 		}

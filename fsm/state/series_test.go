@@ -261,6 +261,29 @@ func TestReleaseSkipsPrunedMembers(t *testing.T) {
 	}
 }
 
+func TestReleaseEndsARepeatedHold(t *testing.T) {
+	r := newRenewals(t, command.MaxFormat)
+	r.first("old")
+	r.renew("old", "current", keepingKey)
+	r.ok(revokeCert(lifecycle.CertificateHold, r.forms["current"].serial))
+	r.ok(r.revocation("current", lifecycle.CertificateHold))
+	r.wantValid()
+	r.ok(&command.ReleaseCertificates{Serials: []lifecycle.Serial{r.forms["current"].serial}})
+	r.wantValid("old", "current")
+}
+
+func TestRepeatedReportCorrectsItsDate(t *testing.T) {
+	r := newRenewals(t, command.MaxFormat)
+	r.first("stolen")
+	r.renew("stolen", "thief", changingKey)
+	tooLate := r.revocation("stolen", lifecycle.KeyCompromise)
+	tooLate.Items[0].InvalidityAt = r.now()
+	r.ok(tooLate)
+	r.wantValid("thief")
+	r.ok(r.revocation("stolen", lifecycle.KeyCompromise))
+	r.wantValid()
+}
+
 func TestRepeatedRevocationEndsItsSurvivors(t *testing.T) {
 	r := newRenewals(t, command.Format9)
 	r.first("old")

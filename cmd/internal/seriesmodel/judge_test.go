@@ -1,7 +1,6 @@
 package seriesmodel
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -94,11 +93,10 @@ type certificate struct {
 	archived bool
 
 	status        status
-	revokedEvent  int       // when it got its status
-	reportedSince time.Time // the latest date that a report of its key has given it
-	reportedEvent int       // when a compromise was last reported for a certificate with its key
-	releasedEvent int       // the event of its last release
-	holdUnknown   bool      // a restore may have brought an earlier hold back
+	revokedEvent  int  // when it got its status
+	reportedEvent int  // when a compromise was last reported for a certificate with its key
+	releasedEvent int  // the event of its last release
+	holdUnknown   bool // a restore may have brought an earlier hold back
 }
 
 func (c *certificate) String() string { return c.name }
@@ -327,8 +325,7 @@ func (j *judge) coverCompromise(must, may set, c *certificate, invalidSince time
 	}
 	// A repeated report need not undo what the first one has left to the owner.
 	sparedEarlier := func(renewal *certificate) bool {
-		keepsDate := invalidSince.IsZero() && renewal.issuedAt.Before(c.reportedSince)
-		return spared(renewal) || (renewal.key != c.key && (keepsDate || returnedAfter(c, renewal)))
+		return spared(renewal) || (renewal.key != c.key && returnedAfter(c, renewal))
 	}
 	for _, start := range starts {
 		j.addRenewals(may, start, spared)
@@ -404,9 +401,6 @@ func (j *judge) recordRevocation(r revocation, seen observation) (changed []*cer
 	j.lockOut(r)
 	for _, c := range j.certs {
 		next := statusAfter(c, r.reason)
-		if r.reason == keyCompromise && c.key.reported && must[c] && r.invalidSince.After(c.reportedSince) {
-			c.reportedSince = r.invalidSince
-		}
 		switch {
 		case next == c.status:
 			continue
@@ -451,9 +445,8 @@ func (j *judge) lockOut(r revocation) {
 		case !j.extendsToSeries(r) || r.reason == hold || r.reason.concernsIssuer():
 		case r.reason == keyCompromise:
 			for _, thief := range m.thieves {
-				since := cmp.Or(r.invalidSince, c.reportedSince)
 				traceable := func(own *certificate) bool { return j.keyLeadsTo(c.key, own) }
-				if thief.stolen == c.key && !since.After(thief.stolenAt) && j.allUsable(thief, traceable) {
+				if thief.stolen == c.key && !r.invalidSince.After(thief.stolenAt) && j.allUsable(thief, traceable) {
 					thief.reported = true
 					j.reachIf(len(thief.keys) > 1, "locked out: thief with a key of its own")
 				}
@@ -505,11 +498,11 @@ func (j *judge) recordRelease(c *certificate, seen observation) {
 		case member == c:
 		case !j.coversSeries:
 			continue
-		case member.revokedEvent == began && !c.leadsTo(member), unknown, member.holdUnknown:
+		case member.revokedEvent >= began && !c.leadsTo(member), unknown, member.holdUnknown:
 			if seen[member] == held {
 				continue
 			}
-		case member.revokedEvent != began:
+		case member.revokedEvent < began:
 			j.reach("spared: another hold")
 			continue
 		default:
