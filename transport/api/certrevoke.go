@@ -184,7 +184,12 @@ func (c *call) releaseCertificates(req authority.Request, in *wire.ReleaseCertif
 	} else {
 		r, err = c.Service.ReleaseCertificates(c.r.Context(), req, sel.Issuer, sel.Serials, in.Comment)
 	}
-	return c.operation(requested{key: sel.Issuer, comment: in.Comment, final: true}, r, err)
+	answer, err := c.operation(requested{key: sel.Issuer, comment: in.Comment, final: true}, r, err)
+	op, ok := answer.(*wire.Operation)
+	if err != nil || !ok {
+		return answer, err
+	}
+	return op, c.addAlsoReleased(op, r, sel)
 }
 
 func parseSerials(list []string, most int) ([]lifecycle.Serial, error) {

@@ -12,8 +12,28 @@ import (
 )
 
 // addAlsoRevoked reports the certificates that a request has revoked besides those that it selected. v is
-// the state after the request. Apply has decided which they are, so the log is the only place that has them.
-func addAlsoRevoked(op *wire.Operation, v *state.View, r authority.Result, sel authority.CertificateSelection) error {
+// the state after the request.
+func addAlsoRevoked(op *wire.Operation, v *state.View, r authority.Result, sel authority.CertificateSelection) (err error) {
+	op.AlsoRevoked, op.AlsoRevokedCount, err = othersChanged(v, r, sel, state.EventCertRevoked)
+	return err
+}
+
+// addAlsoReleased is addAlsoRevoked for a release.
+func (c *call) addAlsoReleased(op *wire.Operation, r authority.Result, sel authority.CertificateSelection) error {
+	if r.Approvals != "" { // it cannot be simulated
+		return nil
+	}
+	v, err := c.stateAfter(r)
+	if err != nil {
+		return err
+	}
+	op.AlsoReleased, op.AlsoReleasedCount, err = othersChanged(v, r, sel, state.EventCertReleased)
+	return err
+}
+
+// othersChanged returns the first serial numbers outside the selection in a request's events of one kind,
+// and how many there are. Apply has decided which they are, so the log is the only place that has them.
+func othersChanged(v *state.View, r authority.Result, sel authority.CertificateSelection, event string) (serials []string, count int, err error) {
 	index, requestID := r.Outcome.Index, r.RequestID
 	if r.DryRun {
 		index, requestID = v.Position().Index, "" // see simulate
@@ -30,13 +50,13 @@ func addAlsoRevoked(op *wire.Operation, v *state.View, r authority.Result, sel a
 			return
 		}
 		known[serial] = true
-		op.AlsoRevokedCount++
-		if len(op.AlsoRevoked) < wire.MaxAlsoRevoked {
-			op.AlsoRevoked = append(op.AlsoRevoked, serial)
+		count++
+		if len(serials) < wire.MaxAlsoRevoked {
+			serials = append(serials, serial)
 		}
 	}
-	err := v.EachLeafOf(index, func(l *state.Leaf) {
-		if l.Kind != state.EventCertRevoked || l.RequestID != requestID {
+	err = v.EachLeafOf(index, func(l *state.Leaf) {
+		if l.Kind != event || l.RequestID != requestID {
 			return
 		}
 		for _, serial := range l.Serials {
@@ -47,9 +67,9 @@ func addAlsoRevoked(op *wire.Operation, v *state.View, r authority.Result, sel a
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("list the revoked certificates: %w", err)
+		return nil, 0, fmt.Errorf("list the changed certificates: %w", err)
 	}
-	return nil
+	return serials, count, nil
 }
 
 // warnOfUncoveredSeries is for the time between an upgrade and the raise of the format.

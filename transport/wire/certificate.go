@@ -366,7 +366,7 @@ type RevokeCertificates struct {
 	KeepKeys bool `json:"keep_keys,omitempty"`
 }
 
-// MaxAlsoRevoked is the largest length of Operation.AlsoRevoked.
+// MaxAlsoRevoked is the largest length of Operation.AlsoRevoked and Operation.AlsoReleased.
 const MaxAlsoRevoked = 10_000
 
 // RevokedKeyPair is a key pair that was revoked because its own certificate is compromised.

@@ -85,6 +85,9 @@ type Operation struct {
 
 	RevokedKeyPairs []RevokedKeyPair `json:"revoked_key_pairs,omitempty"` // cert revoke, or an imported CRL
 	BlockedLogins   []string         `json:"blocked_logins,omitempty"`    // likewise: the principals whose client certificate no longer logs in
+
+	AlsoReleased      []string `json:"also_released,omitempty"`       // cert release: as AlsoRevoked
+	AlsoReleasedCount int      `json:"also_released_count,omitempty"` // cert release: the number of those
 }
 
 // LiveCertificates counts a principal's certificates that are neither expired nor revoked.

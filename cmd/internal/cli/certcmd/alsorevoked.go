@@ -49,3 +49,17 @@ func (a *alsoRevoked) describe(v *output.View, plan bool) {
 	v.AddField(label, count+": "+strings.Join(serials, " "))
 	v.Summary.Note(fmt.Sprintf("%s %s of the same series of renewals or key: %s", verb, count, shortList(serials)))
 }
+
+// describeAlsoReleased adds the other certificates that a release reinstates to both text formats.
+func describeAlsoReleased(v *output.View, op *wire.Operation) {
+	if op.AlsoReleasedCount == 0 {
+		return
+	}
+	label, verb := "reinstated with it", "Also reinstated"
+	if op.Plan {
+		label, verb = "would also reinstate", "Would also reinstate"
+	}
+	count := output.Count(op.AlsoReleasedCount, "certificate")
+	v.AddField(label, count+": "+strings.Join(op.AlsoReleased, " "))
+	v.Summary.Note(fmt.Sprintf("%s %s of the same series of renewals: %s", verb, count, shortList(op.AlsoReleased)))
+}

@@ -28,6 +28,7 @@ func finishNaming(s *cmdutil.Session, sel selection, op *wire.Operation, err err
 		var others alsoRevoked
 		others.add(op)
 		others.describe(&v, op.Plan)
+		describeAlsoReleased(&v, op)
 		for _, c := range op.Revoked {
 			revokedPairs(&v, &c)
 		}
@@ -72,13 +73,17 @@ func newCmdCertRevoke() *cmdutil.Command {
 			Imported certificates of different CAs can have the same serial number. When you revoke
 			by serial number or with --file, use --issuer to specify the CA.
 
+			Filters select unexpired certificates. For keyCompromise, that includes those that were
+			revoked for another reason, so that their keys stop too.
+
 			When you use --file or filters, the command asks for confirmation. By default, --file
 			and filters do not select CA or OCSP responder certificates. To revoke those
 			certificates too, add --ca-cert or select them with --profile.
 
 			The command fails if a filter specifies an issuer, requester, node or profile that does
-			not exist. Otherwise, it succeeds even if no certificate matches. If you lack the
-			permission to read principals, an unknown requester only causes a warning.`,
+			not exist, or an issuer or source whose certificates you may not read. Otherwise, it
+			succeeds even if no certificate matches. If you lack the permission to read principals,
+			an unknown requester only causes a warning.`,
 		Examples: []string{
 			"chancery cert revoke db.pem --reason keyCompromise",
 			"chancery cert revoke --requester web-01 --reason cessationOfOperation --plan",
@@ -156,7 +161,7 @@ func newCmdCertRelease() *cmdutil.Command {
 		Args:    "SERIAL|FILE...",
 		Summary: "reinstate certificates that were revoked with certificateHold",
 		Description: `
-			The renewals that were put on hold together with a certificate are reinstated too.`,
+			The renewals that were put on hold with or after a certificate are reinstated too.`,
 		Examples: []string{"chancery cert release db.pem --comment 'false alarm'"},
 		Flags: []cmdutil.Flag{
 			serialIssuerFlag(),
