@@ -174,6 +174,8 @@ func (x *tx) findSuspects() (s suspects) {
 			}
 		case TablePrincipals:
 			s.addLogins(x, w)
+		case TableTokens:
+			s.addLoginsForToken(x, w)
 		case TableRevoked:
 			if row := x.touch(TableCertificates, serialKey(serialAt(w.key))); w.new != nil && row != nil && row.new != nil {
 				s.addTracked(decodeRow[lifecycle.Certificate](x, row.new))

@@ -85,9 +85,24 @@ func (s *suspects) addLogins(x *tx, w *write) {
 		}
 	}
 	if administers(now.Grants) || len(now.ReportedCerts) > 0 {
-		for _, p := range x.view().Principals() {
-			s.logins = append(s.logins, p.ReportedCerts...)
-		}
+		s.addSparedLogins(x)
+	}
+}
+
+// addLoginsForToken adds the keys that were spared so far, if an admin has a new API token.
+func (s *suspects) addLoginsForToken(x *tx, w *write) {
+	old, now := hotChange[lifecycle.Token](w)
+	if old != nil || now == nil {
+		return
+	}
+	if p := x.principal(now.Principal); p != nil && administers(p.Grants) {
+		s.addSparedLogins(x)
+	}
+}
+
+func (s *suspects) addSparedLogins(x *tx) {
+	for _, p := range x.view().Principals() {
+		s.logins = append(s.logins, p.ReportedCerts...)
 	}
 }
 
@@ -135,6 +150,12 @@ func (x *tx) blockLocksOutAdmins(principal, hash string) bool {
 	before := rows{x.freeze()}
 	y := &tx{cold: x.cold, hotTx: hotTx{rows: before}, clock: x.clock, index: x.index, head: x.head, hash: x.hash, dryRun: x.dryRun}
 	y.blockLogin(principal, hash)
+	if cluster := *x.Cluster(); cluster.Recovery != nil { // it retains the key that signed it only until its confirmation
+		recovery := *cluster.Recovery
+		recovery.Held = false
+		cluster.Recovery = &recovery
+		put(y, TableCluster, clusterKey, &cluster)
+	}
 	had, _ := x.bestAdminLogin(before, "", everyProvider)
 	has, _ := y.bestAdminLogin(rows{y.freeze()}, "", everyProvider)
 	canSign := !x.requiresSignatures() || slices.ContainsFunc(y.view().Principals(), y.isUsableSigningAdmin)

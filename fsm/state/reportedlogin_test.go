@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"crypto/x509"
 	"encoding/hex"
 	"slices"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -93,6 +95,44 @@ func TestReportedLoginOfLastAdmin(t *testing.T) {
 	p.ok(second)
 	p.wantBlocked(ledgertest.Admin, f, true)
 	p.no(state.IllegalTransition, &command.RevokePrincipal{Name: "second"})
+}
+
+func TestLastingTokenReplacesLoginOfLastAdmin(t *testing.T) {
+	p := newPKI(t)
+	f := p.giveLogin(ledgertest.Admin)
+	p.ok(revokeCert(lifecycle.KeyCompromise, f.serial))
+	p.wantBlocked(ledgertest.Admin, f, false)
+	lasting := p.token("rescue-token", ledgertest.Admin)
+	lasting.ExpiresAt = p.now().Add(30 * lifecycle.Day)
+	p.ok(lasting)
+	p.wantBlocked(ledgertest.Admin, f, true)
+}
+
+func TestConfirmingRecoveryKeepsLoginOfLastAdmin(t *testing.T) {
+	p, key := newPKI(t), ledgertest.PrincipalKey(ledgertest.Admin)
+	f := p.leafForm("admin.test")
+	spki, err := x509.MarshalPKIXPublicKey(key.Public())
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.spki = spki
+	p.announce(p.item(f, "web-01"))
+	p.each(p.record(f), state.OK)
+	admin := p.l.View().Principal(ledgertest.Admin)
+	p.ok(replace(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: admin.Name, Kind: admin.Kind, Grants: admin.Grants, Certs: []string{loginHash(f)}}}))
+
+	v := p.l.View()
+	begin := &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Base: v.Position().Index - 1, Held: true, SPKI: spki}
+	begin.Statement = begin.StatementFor(v.Cluster().ID, p.nodes[0], "2026-01-02T12:00:00Z")
+	if begin.Signature, err = sshsign.SignWith(key, command.EpochNamespace, []byte(begin.Statement)); err != nil {
+		t.Fatal(err)
+	}
+	o := p.ok(begin)
+	p.fenced(o.Index)
+	p.settled(o.Index)
+	p.ok(revokeCert(lifecycle.KeyCompromise, f.serial))
+	p.ok(&command.ConfirmRecovery{Epoch: 2, Comment: "reviewed"})
+	p.wantBlocked(ledgertest.Admin, f, false)
 }
 
 func TestReportedLoginSurvivesRestore(t *testing.T) {
