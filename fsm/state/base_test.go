@@ -208,6 +208,22 @@ func TestStaleReleaseIsRejected(t *testing.T) {
 	p.is(serial, lifecycle.CertHeld, true)
 }
 
+func TestStaleReleaseOfSeriesIsRejected(t *testing.T) {
+	p := newPopulated(t)
+	r := &renewals{pki: p, forms: map[string]form{}}
+	r.first("old")
+	r.renew("old", "current", keepingKey)
+	p.l.RequireSignatures(t)
+	p.ok(revokeCert(lifecycle.CertificateHold, r.forms["old"].serial))
+	withheld := p.signedBy("ops", &command.ReleaseCertificates{Serials: []lifecycle.Serial{r.forms["old"].serial}})
+	p.l.Clock().Advance(time.Minute)
+	p.ok(revokeCert(lifecycle.CertificateHold, r.forms["current"].serial))
+	if o := p.propose(withheld); o.Code != state.Conflict {
+		t.Errorf("got %q (%s), want conflict", o.Code, o.Detail)
+	}
+	p.is(r.forms["current"].serial, lifecycle.CertHeld, true)
+}
+
 func TestStaleApprovalIsRejected(t *testing.T) {
 	for kind, build := range staleCases {
 		if !state.DeclarationOf(kind).Replaces {

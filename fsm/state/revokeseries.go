@@ -152,20 +152,19 @@ func (r *seriesReader) revokeCovered(rev *seriesRevocation, serial string) (revo
 	return revoked
 }
 
-// releaseSeries ends the holds in the series of c that began with its own or later, and returns those
-// certificates. A repeated hold adds later ones. It compares the times, because a restore keeps those and not the entries.
-func (r *seriesReader) releaseSeries(c *lifecycle.Certificate, hold *lifecycle.CertRevocation) (released []*lifecycle.Certificate) {
+// heldSince returns the members of the series of c whose holds began with its own or later, and so end with
+// it. A repeated hold adds later ones. It compares the times, because a restore keeps those and not the entries.
+func (r *seriesReader) heldSince(c *lifecycle.Certificate, hold *lifecycle.CertRevocation) (held []*lifecycle.Certificate) {
 	if r.x.Cluster().Format < command.Format10 || !hasRenewals(c) {
 		return nil
 	}
 	for _, m := range r.seriesOf(c).members {
-		heldSince := m.State == lifecycle.CertHeld && m.Revocation.At >= hold.At
-		if heldSince && r.x.onCRL(m.Certificate) { // an expired one may have been pruned
-			r.x.release(m.Certificate)
-			released = append(released, m.Certificate)
+		isLater := m.Serial != c.Serial && m.State == lifecycle.CertHeld && m.Revocation.At >= hold.At
+		if isLater && r.x.onCRL(m.Certificate) { // an expired one may have been pruned
+			held = append(held, m.Certificate)
 		}
 	}
-	return released
+	return held
 }
 
 // Survivors are the valid certificates that a repetition of a revocation would cover.
