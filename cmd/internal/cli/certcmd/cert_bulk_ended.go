@@ -2,6 +2,7 @@ package certcmd
 
 import (
 	"slices"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -21,14 +22,9 @@ func filtersReportKeys(s *cmdutil.Session, reason lifecycle.Reason) bool {
 // addUnreported is add for a revoked certificate that matches the filters of a keyCompromise. Unless that
 // was its reason, the key can still sign, log in and be certified.
 func (b *bulk) addUnreported(c *wire.Certificate) {
-	r, id := c.Revocation, c.Issuer+" "+c.Serial
-	switch {
-	case r == nil || r.Reason == lifecycle.KeyCompromise || r.Unrecorded || c.SPKISHA256 == "" || b.isSpared(c) || b.seen[id]:
-	case r.Reason.IsCompromise(): // it may have reported the key already
+	r := c.Revocation
+	if r != nil && r.Reason != lifecycle.KeyCompromise && !r.Unrecorded && c.SPKISHA256 != "" && !b.isSpared(c) {
 		b.add(c)
-	default:
-		b.seen[id] = true
-		b.include(c)
 	}
 }
 
@@ -61,8 +57,16 @@ func selectEnded(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificate
 	return nil
 }
 
+// reportsEach reports whether the reason is news for every certificate, so that no bisection is needed.
+func reportsEach(reason lifecycle.Reason, certs []*wire.Certificate) bool {
+	return reason.IsCompromise() && !slices.ContainsFunc(certs, func(c *wire.Certificate) bool {
+		return c.Revocation == nil || c.Revocation.Reason.IsCompromise() || c.NotAfter.Time().Before(time.Now())
+	})
+}
+
 // findEffective plans the revocation of certs, and bisects them unless it would change nothing. That
-// takes one request for each batch of a command that is being repeated.
+// takes one request for each batch of a command that is being repeated. It omits a certificate that the
+// caller may not revoke, which would otherwise keep the valid ones from being revoked.
 func findEffective(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, certs []*wire.Certificate) ([]*wire.Certificate, error) {
 	in.Serials = nil
 	for _, cert := range certs {
@@ -76,7 +80,7 @@ func findEffective(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 		return nil, nil
 	case err != nil && !refusedForOne:
 		return nil, err
-	case len(certs) == 1:
+	case len(certs) == 1, err == nil && reportsEach(in.Reason, certs):
 		return certs, nil
 	}
 	first, err := findEffective(s, c, in, certs[:len(certs)/2])
