@@ -227,7 +227,11 @@ func (x *tx) withoutBlockedKeys(p *lifecycle.Principal) *lifecycle.Principal {
 	if !x.enforces(command.Format8) {
 		return p
 	}
-	blocked := rows{x.freeze()}.isBlocked
+	// A recovery retains the key that signed it only until its confirmation, so a blocked one never counts.
+	current := rows{x.freeze()}
+	blocked := func(p *lifecycle.Principal, key publicKey) bool {
+		return hasBlockedCert(p, key) || current.isBlocked(p, key)
+	}
 	if x.recovering() { // its entries must not depend on Held, which isBlocked reads
 		blocked = hasBlockedCert
 	}

@@ -108,7 +108,9 @@ func TestLastingTokenReplacesLoginOfLastAdmin(t *testing.T) {
 	p.wantBlocked(ledgertest.Admin, f, true)
 }
 
-func TestConfirmingRecoveryKeepsLoginOfLastAdmin(t *testing.T) {
+// reportSignerOfRecovery reports the only admin's certificate, whose key has signed an unconfirmed recovery.
+func reportSignerOfRecovery(t *testing.T) (*pki, form) {
+	t.Helper()
 	p, key := newPKI(t), ledgertest.PrincipalKey(ledgertest.Admin)
 	f := p.leafForm("admin.test")
 	spki, err := x509.MarshalPKIXPublicKey(key.Public())
@@ -131,8 +133,21 @@ func TestConfirmingRecoveryKeepsLoginOfLastAdmin(t *testing.T) {
 	p.fenced(o.Index)
 	p.settled(o.Index)
 	p.ok(revokeCert(lifecycle.KeyCompromise, f.serial))
+	return p, f
+}
+
+func TestConfirmingRecoveryKeepsLoginOfLastAdmin(t *testing.T) {
+	p, f := reportSignerOfRecovery(t)
 	p.ok(&command.ConfirmRecovery{Epoch: 2, Comment: "reviewed"})
 	p.wantBlocked(ledgertest.Admin, f, false)
+}
+
+func TestBlockedSignerOfRecoveryIsNoFallbackAdmin(t *testing.T) {
+	p, _ := reportSignerOfRecovery(t)
+	second := approver("second", ed25519Key("second"))
+	second.Principal.Grants = []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}
+	p.ok(second)
+	p.no(state.IllegalTransition, &command.RevokePrincipal{Name: "second"})
 }
 
 func TestReportedLoginSurvivesRestore(t *testing.T) {
