@@ -74,7 +74,7 @@ func findEffective(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 	}
 	_, err := c.RevokeCertificates(s.Ctx, in, client.Plan())
 	code := wire.CodeOf(err)
-	refusedForOne := code == wire.CertificateExpired || code == wire.Denied // such as an archived one
+	refusedForOne := code == wire.CertificateExpired || code == wire.Denied || code == wire.FormatTooLow // such as an archived one
 	switch {
 	case code == wire.CertificateRevoked, refusedForOne && len(certs) == 1:
 		return nil, nil
