@@ -50,7 +50,7 @@ func (f *tenantFixture) renewalMatrix() matrix {
 				old.key = pkitest.Key(t)
 				return f.selfRenew(t, old, old.key)
 			}},
-			{"cert.renew: successor of a compromised key", asOwner, expect{denied: asOwner}, f.renewAfterTheft},
+			{"cert.renew: successor of a compromised key", asOwner, expect{"certificate_revoked": asOwner}, f.renewAfterTheft},
 			{"cert.renew: profile that now issues CAs", asOwner, expect{denied: asOwner}, func(t *testing.T, _ callerSet) response {
 				old := f.issueRenewable(t, renewableTerms)
 				f.setProfile(t, old.profile, `{"subject":["CN=renewal"],"ca":{},"names":[{"requester":"*"}]}`)

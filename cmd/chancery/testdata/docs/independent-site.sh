@@ -38,5 +38,5 @@ check_revocation() {
 	chancery cert issue late.plant.corp.test --issuer plant --out late.pem --key-out late.key
 	curl -fsS "$MAIN_PUBLIC/crl/sites.pem" | openssl crl -out parent.crl
 	chancery issuer import-crl plant --parent --crl parent.crl
-	refused 'has been on the CRL' chancery cert issue later.plant.corp.test --issuer plant --out later.pem --key-out later.key
+	refused 'plant version 1 was revoked' chancery cert issue later.plant.corp.test --issuer plant --out later.pem --key-out later.key
 }
