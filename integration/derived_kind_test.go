@@ -335,7 +335,7 @@ var rekeyedCertificate = &derivedKind{name: "a successor with another key", rout
 		k = h.successorOf(k)
 		k.key = next.key
 	}
-	return h.useCertificate(k)
+	return h.useCertificate(k, wire.CertificateRevoked)
 }}
 
 var (
