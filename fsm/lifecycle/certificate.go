@@ -137,6 +137,9 @@ type Certificate struct {
 	// Series is the first certificate of a renewal's series or, if the series began before Format 10, its
 	// last one from before then. That certificate may be archived. From Format 10 on.
 	Series *Serial `cbor:"46,keyasint,omitempty" json:",omitempty"`
+	// CredentialIndex is, if ByReplaced, the Index of the nearest predecessor that a credential obtained. It
+	// is 0 if that is unknown. From Format 10 on.
+	CredentialIndex uint64 `cbor:"47,keyasint,omitempty" json:",omitempty"`
 }
 
 // UnusedBefore returns a log index before which no verifier can have seen the certificate. A verifier

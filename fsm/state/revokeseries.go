@@ -35,7 +35,7 @@ func (r *seriesReader) covered(rev *seriesRevocation) (members []*seriesMember) 
 	// A thief can renew every certificate of the stolen key.
 	visited := map[*series]bool{own: true}
 	_, serials := keyRows(r.x.cold, rev.cert.SPKIHash, maxKeyCerts)
-	for _, serial := range serials {
+	for _, serial := range slices.Concat(serials, r.unindexedFromKey(rev.cert)) {
 		if known := r.byMember[serial]; known != nil && visited[known] {
 			continue
 		}
@@ -55,9 +55,13 @@ func (r *seriesReader) covered(rev *seriesRevocation) (members []*seriesMember) 
 // an archived member, because nothing shows any more that it would have spared that one.
 func (r *seriesReader) coveredIn(s *series, rev *seriesRevocation, own bool) (members []*seriesMember) {
 	covers := make([]bool, len(s.members))
+	var archivedAt lifecycle.Instant // when the nearest archived predecessor was issued; 0 if there is none
 	at := slices.IndexFunc(s.members, func(m seriesMember) bool { return m.Serial == rev.cert.Serial })
 	for ; at != noParent; at = s.members[at].parent {
 		covers[at] = true // the certificate and its predecessors
+		if m := &s.members[at]; m.parent == noParent && m.Replaces != nil {
+			archivedAt = m.Replaces.At()
+		}
 	}
 	for i := range s.members {
 		m := &s.members[i]
@@ -65,6 +69,8 @@ func (r *seriesReader) coveredIn(s *series, rev *seriesRevocation, own bool) (me
 		case covers[i]:
 		case rev.reason == lifecycle.KeyCompromise && sameKey(m.Certificate, rev.cert):
 			covers[i] = rev.scope.Covers(rev.cert, m.Certificate)
+		case m.ReplacedBy != nil && m.Serial.At() < archivedAt: // it may be a predecessor of the archived one
+			covers[i] = true
 		case m.Replaces == nil:
 			covers[i] = own
 		case m.parent == noParent:
@@ -82,16 +88,18 @@ func (r *seriesReader) coveredIn(s *series, rev *seriesRevocation, own bool) (me
 // spares reports whether a renewal stays valid although its predecessor is covered. predecessor is nil
 // if it is archived.
 func (rev *seriesRevocation) spares(renewal, predecessor *lifecycle.Certificate) bool {
-	withCredential := !renewal.ByReplaced
-	if withCredential && renewal.Index > rev.index {
-		return true // an ACME order has replaced the revoked certificate
+	if credentialIndex(renewal) > rev.index {
+		return true // a credential has replaced the revoked certificate since, as in an ACME order
 	}
 	if rev.reason != lifecycle.KeyCompromise {
 		return false
 	}
-	newKey := predecessor == nil || !sameKey(renewal, predecessor)
+	newKey := renewal.KeySince == 0 // no earlier certificate had it
+	if predecessor != nil {
+		newKey = !sameKey(renewal, predecessor)
+	}
 	beforeTheft := renewal.IntentAt < rev.invalidSince
-	return beforeTheft || (withCredential && newKey)
+	return beforeTheft || (!renewal.ByReplaced && newKey)
 }
 
 // concerns limits the report of a compromised CA to what the same version of that CA has signed. A

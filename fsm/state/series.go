@@ -29,15 +29,30 @@ type seriesMember struct {
 // noParent marks the first certificate of a series, and a renewal of an archived one.
 const noParent = -1
 
-// seriesToRecord returns Certificate.Series.
-func (x *tx) seriesToRecord(it *command.IssueItem) *lifecycle.Serial {
-	if it.Replaces == nil || x.Cluster().Format < command.Format10 {
-		return nil
+// joinSeries sets the fields of a new renewal that must outlast the rows of its predecessors.
+func (x *tx) joinSeries(c *lifecycle.Certificate) {
+	if c.Replaces == nil || x.Cluster().Format < command.Format10 {
+		return
 	}
-	if old := x.certificate(*it.Replaces); old != nil && old.Series != nil {
-		return old.Series
+	c.Series = c.Replaces
+	old := x.certificate(*c.Replaces)
+	if old == nil {
+		return
 	}
-	return it.Replaces
+	if old.Series != nil {
+		c.Series = old.Series
+	}
+	if c.ByReplaced {
+		c.CredentialIndex = credentialIndex(old)
+	}
+}
+
+// credentialIndex returns the entry in which a credential last obtained c or a predecessor, or 0.
+func credentialIndex(c *lifecycle.Certificate) uint64 {
+	if c.ByReplaced {
+		return c.CredentialIndex
+	}
+	return c.Index
 }
 
 func seriesKey(c *lifecycle.Certificate) string { return serialKey(*c.Series) + serialKey(c.Serial) }
@@ -95,7 +110,7 @@ func (r *seriesReader) readMembers(start *lifecycle.Certificate) (members []*lif
 				pending = append(pending, *link)
 			}
 		}
-		pending = append(pending, r.unindexedRelatives(c)...)
+		pending = append(pending, r.unindexedSuccessors(c, serial)...)
 	}
 	return members
 }

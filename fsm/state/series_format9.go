@@ -21,23 +21,19 @@ type unindexedRenewals struct {
 	byFirstKey map[lifecycle.Source][]lifecycle.Serial
 }
 
-// unindexedRelatives returns the unindexed renewals of c, and those that descend from the same key.
-func (r *seriesReader) unindexedRelatives(c *lifecycle.Certificate) []lifecycle.Serial {
-	renewals := r.unindexedWithNameOf(c)
-	if renewals == nil {
-		return nil
+// unindexedSuccessors returns the unindexed renewals of a member of the series of c, which may be archived.
+func (r *seriesReader) unindexedSuccessors(c *lifecycle.Certificate, member lifecycle.Serial) []lifecycle.Serial {
+	if renewals := r.unindexedWithNameOf(c); renewals != nil {
+		return renewals.byPredecessor[member]
 	}
-	relatives := renewals.byPredecessor[c.Serial]
-	if !c.SSH() { // anyone can get an SSH key certified, and its renewals never change it
-		relatives = slices.Concat(relatives, renewals.byFirstKey[firstKey(c)])
-	}
-	return relatives
+	return nil
 }
 
-// unindexedSuccessors returns the unindexed renewals of an archived member of the series of c.
-func (r *seriesReader) unindexedSuccessors(c *lifecycle.Certificate, archived lifecycle.Serial) []lifecycle.Serial {
+// unindexedFromKey returns the renewals that descend from the key of c, through archived certificates.
+// They need not belong to its series, because a key can be certified more than once.
+func (r *seriesReader) unindexedFromKey(c *lifecycle.Certificate) []lifecycle.Serial {
 	if renewals := r.unindexedWithNameOf(c); renewals != nil {
-		return renewals.byPredecessor[archived]
+		return renewals.byFirstKey[lifecycle.FirstKeySource(c.SPKIHash)]
 	}
 	return nil
 }

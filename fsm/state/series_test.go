@@ -188,6 +188,11 @@ func TestSeriesOutlastsItsArchivedMembers(t *testing.T) {
 	for _, reason := range []lifecycle.Reason{lifecycle.KeyCompromise, lifecycle.CessationOfOperation} {
 		t.Run(string(reason), func(t *testing.T) {
 			inBothFormats(t, func(r *renewals) {
+				// Before format 10, only the stolen key connects the two branches.
+				var survivors []string
+				if r.l.View().Cluster().Format < command.Format10 && reason != lifecycle.KeyCompromise {
+					survivors = []string{"thief 3", "thief 4"}
+				}
 				r.first("owner 0")
 				r.forms["thief 0"] = r.forms["owner 0"]
 				for i := range 4 {
@@ -199,10 +204,26 @@ func TestSeriesOutlastsItsArchivedMembers(t *testing.T) {
 				r.archive("owner 0", "owner 1", "owner 2", "thief 1", "thief 2")
 				r.raise()
 				r.ok(r.revocation("owner 4", reason))
-				r.wantValid("replica")
+				r.wantValid(append(survivors, "replica")...)
 			})
 		})
 	}
+}
+
+func TestRepeatedRevocationSparesAReplacementBeyondTheArchive(t *testing.T) {
+	r := newRenewals(t, command.MaxFormat)
+	r.first("stolen")
+	r.renew("stolen", "rotated", changingKey)
+	report := r.revocation("stolen", lifecycle.KeyCompromise)
+	report.Items[0].InvalidityAt = r.now()
+	r.ok(report)
+	r.renew("rotated", "replacement", credentialAndNewKey)
+	r.pass(29 * lifecycle.Day)
+	r.renew("replacement", "current", keepingKey)
+	r.pass(5 * lifecycle.Day)
+	r.archive("rotated", "replacement")
+	r.no(state.CertificateRevoked, r.revocation("stolen", lifecycle.KeyCompromise))
+	r.wantValid("current")
 }
 
 func TestExpiredCertificateStillRevokesItsSeries(t *testing.T) {
