@@ -12,6 +12,8 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -172,7 +174,7 @@ func (c *cluster) startNode(id lifecycle.NodeID, name string) {
 
 	secrets := func() ([][]byte, error) { return [][]byte{bytes.Repeat([]byte{7}, 32)}, nil }
 	n.acme = acme.New(acme.Config{Ledger: n, Authority: n.service, Issuing: n.issuing, Secrets: secrets, Prover: new(prove.Prover), Clock: now, Elapsed: noTime})
-	n.acmeHandler = acmehttp.New(acmehttp.Config{Service: n.acme, Logger: quiet, Leading: func() bool { return true }})
+	n.acmeHandler = acmehttp.New(acmehttp.Config{Service: n.acme, Logger: quiet, Leading: func() bool { return true }, Relay: c.relayACME})
 	labels := must(est.ParseLabels([]string{singletonCA + "." + x509Profiles[0], singletonCA + "." + x509Profiles[1]}))
 	n.estHandler = est.New(est.Config{Labels: labels, Ledger: n, Clock: now, Logger: quiet, API: n.apiHandler})
 	n.vaultHandler = vault.New(vault.Config{Ledger: n, Clock: now, Logger: quiet, API: n.apiHandler})
@@ -395,7 +397,13 @@ func (c *cluster) overtake(pauses func(command.Body) bool, slow, fast func()) (o
 	defer c.beforeCommit.Store(nil)
 	done := make(chan any, 1)
 	go func() {
-		defer func() { done <- recover() }()
+		defer func() {
+			failure := recover()
+			if _, crashed := failure.(runtime.Error); crashed { // the other goroutine has no use for its own stack
+				failure = fmt.Errorf("%v\n%s", failure, debug.Stack())
+			}
+			done <- failure
+		}()
 		slow()
 	}()
 	var failure any
@@ -415,6 +423,12 @@ func (c *cluster) overtake(pauses func(command.Body) bool, slow, fast func()) (o
 		panic(failure)
 	}
 	return overtaken
+}
+
+// relayACME lets another node answer a request that the first one could not.
+func (c *cluster) relayACME(ctx context.Context, to lifecycle.NodeID, request acmehttp.Request) (acmehttp.Answer, error) {
+	at := slices.IndexFunc(c.nodes, func(n *node) bool { return n.id == to })
+	return c.nodes[at].acmeHandler.(*acmehttp.Handler).Answer(ctx, request), nil
 }
 
 func (n *node) NodeID() lifecycle.NodeID { return n.id }

@@ -197,6 +197,7 @@ func (j *judge) checkIssuance(r request, refusal error, overtaken bool) {
 	case r.by.reported:
 		forbidden = "the theft was reported"
 	case r.withCredential && (old == nil || overtaken):
+	case r.withCredential && old.lost && j.valid(old): // without a record, it is an enrollment
 	case r.by.lockedOut:
 		forbidden = "the series was revoked"
 	case !j.valid(old):
@@ -343,11 +344,25 @@ func (j *judge) coverCompromise(must, may set, c *certificate, invalidSince time
 			continue
 		}
 		for _, member := range series {
-			if member.predecessor != nil && member.predecessor.archived && !spared(member) {
+			followsArchived := member.predecessor != nil && member.predecessor.archived && !spared(member)
+			if followsArchived || j.mayPrecedeThroughArchive(member, c) {
 				j.addRenewals(may, member, spared)
 			}
 		}
 	}
+}
+
+// mayPrecedeThroughArchive reports whether the remaining records leave open that member is a predecessor of c.
+func (j *judge) mayPrecedeThroughArchive(member, c *certificate) bool {
+	if member.first() != c.first() || len(j.renewalsOf(member)) == 0 {
+		return false
+	}
+	for p := c.recordedPredecessor(); p != nil; p = p.recordedPredecessor() {
+		if p.archived {
+			return member.issuedEvent < p.issuedEvent
+		}
+	}
+	return false
 }
 
 // keyLeadsTo reports whether the cluster has the records that connect a key with a certificate.
@@ -440,7 +455,9 @@ func (j *judge) lockOut(r revocation) {
 	for _, c := range r.selected {
 		m := c.machine
 		m.tainted = m.tainted || r.reason.isCompromise()
-		c.key.reported = c.key.reported || r.reason == keyCompromise
+		// Before the raise, any compromise blocks the key, and a further report changes nothing.
+		isRepeat := !j.coversSeries && c.status == revoked && c.key.mayBeBlocked
+		c.key.reported = c.key.reported || (r.reason == keyCompromise && !isRepeat)
 		switch {
 		case !j.extendsToSeries(r) || r.reason == hold || r.reason.concernsIssuer():
 		case r.reason == keyCompromise:
