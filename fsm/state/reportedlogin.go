@@ -150,6 +150,12 @@ func (x *tx) blockLocksOutAdmins(principal, hash string) bool {
 	before := rows{x.freeze()}
 	y := &tx{cold: x.cold, hotTx: hotTx{rows: before}, clock: x.clock, index: x.index, head: x.head, hash: x.hash, dryRun: x.dryRun}
 	y.blockLogin(principal, hash)
+	if cluster := *x.Cluster(); cluster.Recovery != nil { // it retains a reported key only until its confirmation
+		recovery := *cluster.Recovery
+		recovery.Held = false
+		cluster.Recovery = &recovery
+		put(y, TableCluster, clusterKey, &cluster)
+	}
 	had, _ := x.bestAdminLogin(before, "", everyProvider)
 	has, _ := y.bestAdminLogin(rows{y.freeze()}, "", everyProvider)
 	canSign := !x.requiresSignatures() || slices.ContainsFunc(y.view().Principals(), y.isUsableSigningAdmin)
