@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -34,18 +35,44 @@ func (r *seriesReader) covered(rev *seriesRevocation) (members []*seriesMember) 
 	}
 	// A thief can renew every certificate of the stolen key.
 	visited := map[*series]bool{own: true}
-	_, serials := keyRows(r.x.cold, rev.cert.SPKIHash, maxKeyCerts)
-	for _, serial := range slices.Concat(serials, r.unindexedFromKey(rev.cert)) {
-		if known := r.byMember[serial]; known != nil && visited[known] {
+	for _, c := range r.renewedWithKey(rev.cert.SPKIHash) {
+		if !rev.scope.Covers(rev.cert, c) {
 			continue
 		}
-		if c := r.x.certificate(serial); c != nil && hasRenewals(c) && rev.scope.Covers(rev.cert, c) {
-			other := r.seriesOf(c)
+		if other := r.seriesOf(c); !visited[other] {
 			visited[other] = true
 			members = append(members, r.coveredIn(other, rev, false)...)
 		}
 	}
 	return members
+}
+
+// renewedWithKey returns certificates of each series in which a public key may have obtained a renewal.
+func (r *seriesReader) renewedWithKey(spkiHash []byte) []*lifecycle.Certificate {
+	found, known := r.byKey[string(spkiHash)]
+	if known {
+		return found
+	}
+	_, serials := keyRows(r.x.cold, spkiHash, maxKeyCerts)
+	searched := map[string]bool{}
+	for _, serial := range serials {
+		c := r.x.certificate(serial)
+		if c == nil {
+			continue
+		}
+		if hasRenewals(c) {
+			found = append(found, c)
+		}
+		if search := fmt.Sprintln(c.Requester, firstKey(c), c.Names()); !searched[search] {
+			searched[search] = true
+			found = append(found, r.unindexedFromKey(c)...)
+		}
+	}
+	if r.byKey == nil {
+		r.byKey = map[string][]*lifecycle.Certificate{}
+	}
+	r.byKey[string(spkiHash)] = found
+	return found
 }
 
 // coveredIn is covered for one series. own is whether that is the series of rev.cert, and not only

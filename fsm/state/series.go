@@ -66,7 +66,8 @@ func sameKey(a, b *lifecycle.Certificate) bool { return bytes.Equal(a.SPKIHash, 
 type seriesReader struct {
 	x         *tx
 	byMember  map[lifecycle.Serial]*series
-	unindexed map[string]*unindexedRenewals // by their prefix in a search index
+	byKey     map[string][]*lifecycle.Certificate // see renewedWithKey
+	unindexed map[string]*unindexedRenewals       // by their prefix in a search index
 }
 
 // seriesOf returns the series that contains c.

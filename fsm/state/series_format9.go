@@ -29,13 +29,22 @@ func (r *seriesReader) unindexedSuccessors(c *lifecycle.Certificate, member life
 	return nil
 }
 
-// unindexedFromKey returns the renewals that descend from the key of c, through archived certificates.
-// They need not belong to its series, because a key can be certified more than once.
-func (r *seriesReader) unindexedFromKey(c *lifecycle.Certificate) []lifecycle.Serial {
-	if renewals := r.unindexedWithNameOf(c); renewals != nil {
-		return renewals.byFirstKey[lifecycle.FirstKeySource(c.SPKIHash)]
+// unindexedFromKey returns the requester's renewals that may descend from the key of c through archived
+// certificates: those whose first key is that key, or the first key of c. They need not belong to its
+// series, because a key can be certified more than once, so only a compromise covers them.
+func (r *seriesReader) unindexedFromKey(c *lifecycle.Certificate) (found []*lifecycle.Certificate) {
+	renewals := r.unindexedWithNameOf(c)
+	if renewals == nil {
+		return nil
 	}
-	return nil
+	for _, first := range slices.Compact([]lifecycle.Source{lifecycle.FirstKeySource(c.SPKIHash), firstKey(c)}) {
+		for _, serial := range renewals.byFirstKey[first] {
+			if other := r.x.certificate(serial); other.Requester == c.Requester {
+				found = append(found, other)
+			}
+		}
+	}
+	return found
 }
 
 // unindexedWithNameOf returns nil in a cluster that has always indexed its renewals.

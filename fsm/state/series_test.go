@@ -210,6 +210,23 @@ func TestSeriesOutlastsItsArchivedMembers(t *testing.T) {
 	}
 }
 
+func TestCompromiseOfALaterKeyOutlastsTheArchive(t *testing.T) {
+	inBothFormats(t, func(r *renewals) {
+		r.first("enrolled")
+		r.renew("enrolled", "owner 0", changingKey)
+		r.forms["thief 0"] = r.forms["owner 0"]
+		for i := range 4 {
+			r.pass(20 * lifecycle.Day)
+			r.renew("thief "+strconv.Itoa(i), "thief "+strconv.Itoa(i+1), changingKey)
+			r.renew("owner "+strconv.Itoa(i), "owner "+strconv.Itoa(i+1), keepingKey)
+		}
+		r.archive("enrolled", "owner 0", "owner 1", "owner 2", "thief 1", "thief 2")
+		r.raise()
+		r.ok(r.revocation("owner 4", lifecycle.KeyCompromise))
+		r.wantValid()
+	})
+}
+
 func TestRepeatedRevocationSparesAReplacementBeyondTheArchive(t *testing.T) {
 	r := newRenewals(t, command.MaxFormat)
 	r.first("stolen")

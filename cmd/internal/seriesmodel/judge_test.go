@@ -328,6 +328,13 @@ func (j *judge) coverCompromise(must, may set, c *certificate, invalidSince time
 	sparedEarlier := func(renewal *certificate) bool {
 		return spared(renewal) || (renewal.key != c.key && returnedAfter(c, renewal))
 	}
+	// Of a renewal from before the raise whose predecessor is archived, only the first key is known.
+	for _, member := range j.certs {
+		sameOrigin := slices.ContainsFunc(starts, func(start *certificate) bool { return start.key == c.key && start.firstKey() == member.firstKey() })
+		if j.beganBeforeRaise() && sameOrigin && member.predecessor != nil && member.predecessor.archived {
+			j.addUntraceable(may, member, c, spared)
+		}
+	}
 	for _, start := range starts {
 		j.addRenewals(may, start, spared)
 		required := set{}
@@ -337,19 +344,31 @@ func (j *judge) coverCompromise(must, may set, c *certificate, invalidSince time
 				must[member] = true
 			}
 		}
+		j.addUntraceable(may, start, c, spared)
+	}
+}
 
-		// The cluster cannot tell which keys lay on a path through archived certificates.
-		series := j.seriesOf(start)
-		if !slices.ContainsFunc(series, func(member *certificate) bool { return member.archived }) {
-			continue
-		}
-		for _, member := range series {
-			followsArchived := member.predecessor != nil && member.predecessor.archived && !spared(member)
-			if followsArchived || j.mayPrecedeThroughArchive(member, c) {
-				j.addRenewals(may, member, spared)
-			}
+// addUntraceable adds the members of the series of start that a report of c may cover, because the cluster
+// cannot tell which keys lay on a path through archived certificates.
+func (j *judge) addUntraceable(may set, start, c *certificate, spared func(*certificate) bool) {
+	for _, member := range j.seriesOf(start) {
+		followsArchived := member.predecessor != nil && member.predecessor.archived && !spared(member)
+		if followsArchived || j.mayPrecedeThroughArchive(member, c) {
+			j.addRenewals(may, member, spared)
 		}
 	}
+}
+
+func (j *judge) beganBeforeRaise() bool {
+	return slices.ContainsFunc(j.certs, func(c *certificate) bool { return c.beforeRaise })
+}
+
+// firstKey returns the key with which a credential last obtained c or a predecessor.
+func (c *certificate) firstKey() *key {
+	for !c.byCredential {
+		c = c.predecessor
+	}
+	return c.key
 }
 
 // mayPrecedeThroughArchive reports whether the remaining records leave open that member is a predecessor of c.
