@@ -51,6 +51,7 @@ func placeless(t rapid.TB, r *replica) string {
 			case state.TableCertificates:
 				row = without(t, row, func(c *lifecycle.Certificate) {
 					c.Rev, c.Index = 0, 0
+					c.CredentialIndex = min(c.CredentialIndex, 1) // an entry too, so only its presence is compared
 					if c.Revocation != nil {
 						c.Revocation.Index = 0
 					}
