@@ -63,7 +63,7 @@ func (r *seriesReader) renewedWithKey(spkiHash []byte) []*lifecycle.Certificate 
 		if hasRenewals(c) {
 			found = append(found, c)
 		}
-		if search := fmt.Sprintln(c.Requester, firstKey(c), c.Names()); !searched[search] {
+		if search := fmt.Sprintln(c.Issuer, c.Requester, firstKey(c), c.Names()); !searched[search] {
 			searched[search] = true
 			found = append(found, r.unindexedFromKey(c)...)
 		}

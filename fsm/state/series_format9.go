@@ -37,9 +37,12 @@ func (r *seriesReader) unindexedFromKey(c *lifecycle.Certificate) (found []*life
 	if renewals == nil {
 		return nil
 	}
-	for _, first := range slices.Compact([]lifecycle.Source{lifecycle.FirstKeySource(c.SPKIHash), firstKey(c)}) {
+	own := lifecycle.FirstKeySource(c.SPKIHash)
+	for _, first := range slices.Compact([]lifecycle.Source{own, firstKey(c)}) {
 		for _, serial := range renewals.byFirstKey[first] {
-			if other := r.x.certificate(serial); other.Requester == c.Requester {
+			other := r.x.certificate(serial)
+			mayDescend := first == own || other.Issuer == c.Issuer // a renewal keeps its issuer
+			if mayDescend && other.Requester == c.Requester {
 				found = append(found, other)
 			}
 		}
