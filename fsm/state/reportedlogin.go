@@ -151,9 +151,7 @@ func (x *tx) blockLocksOutAdmins(principal, hash string) bool {
 	y := &tx{cold: x.cold, hotTx: hotTx{rows: before}, clock: x.clock, index: x.index, head: x.head, hash: x.hash, dryRun: x.dryRun}
 	y.blockLogin(principal, hash)
 	if cluster := *x.Cluster(); cluster.Recovery != nil { // it retains a reported key only until its confirmation
-		recovery := *cluster.Recovery
-		recovery.Held = false
-		cluster.Recovery = &recovery
+		cluster.Recovery = nil
 		put(y, TableCluster, clusterKey, &cluster)
 	}
 	had, _ := x.bestAdminLogin(before, "", everyProvider)
