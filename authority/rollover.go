@@ -206,7 +206,7 @@ func moveWarnings(v *state.View, is *lifecycle.Issuer, parent *lifecycle.CACert,
 			}
 		}
 	}
-	if former != parent.Issuer && (parent.CrossSigner != former || v.CrossCertificate(parent, now) == nil) {
+	if former != parent.Issuer && (parent.CrossSigner != former || v.CrossCertificateToDeliver(parent, now) == nil) {
 		warnings = append(warnings, fmt.Sprintf("new and renewed certificates chain to %s: verifiers that trust only %s reject them", parent.Issuer, former))
 	}
 	if is.Kind == lifecycle.ExternalIssuer && is.Imported != nil {

@@ -104,7 +104,7 @@ func (s *Service) links(row *lifecycle.CACert) (out pki.Links) {
 }
 
 // Chain returns a CA certificate and the known ones above it, the root last. The root has its
-// cross-certificate only while that is valid.
+// cross-certificate only while that is valid; see state.View.CrossCertificateToDeliver.
 func Chain(v *state.View, row *lifecycle.CACert) []*lifecycle.CACert { return v.DeliveryChain(row) }
 
 // Path splits a chain into the CA certificates that a server sends, the issuer's own

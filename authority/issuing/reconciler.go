@@ -64,6 +64,9 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 					continue // a new CA certificate would make verifiers accept the withdrawn key again
 				}
 				if is.Kind == lifecycle.RootIssuer {
+					if have != nil && v.CACompromise(have) != nil {
+						continue // Apply refuses a new certificate for a reported key
+					}
 					for rank, holder := range v.Holders(is.Name, ver.Number) {
 						if holder.Node == self && holder.MayIntroduce(ver) {
 							tasks = append(tasks, Task{Kind: "root", Issuer: is, Instance: holder, Rank: rank})

@@ -91,6 +91,31 @@ func TestMutualCrossSigning(t *testing.T) {
 	}
 }
 
+// In format 8, a report does not revoke the cross-signer's key.
+func TestReportedCrossSigner(t *testing.T) {
+	c := newClusterInFormat(t, command.Format8)
+	c.createIssuer("signer", "", lifecycle.Shared, 3)
+	c.createIssuer("root", "", lifecycle.Shared, 2)
+	c.createIssuer("corp", "root", lifecycle.Shared, 0)
+	c.crossSign("root", "signer")
+	c.crossSign("signer", "root")
+	c.verify(c.issue(c.live(), "corp"), "signer", accepted)
+
+	signersCross := c.issue(c.live(), "signer")[1]
+	must(c.revoke("ada", lifecycle.KeyCompromise, signersCross))
+	c.run(2)
+	if n := len(c.issue(c.live(), "corp")); n != 2 {
+		t.Errorf("chain of %d certificates after the cross-signer was reported, want 2", n)
+	}
+
+	c.log.Must(t, &command.DeactivateVersion{Key: "root", Version: 1})
+	c.log.Must(t, &command.SkipGate{Key: "root", Version: 1, Gate: lifecycle.GateWithdraw, Comment: "test"})
+	c.log.Must(t, &command.WithdrawVersion{Key: "root", Version: 1})
+	if n := len(c.issue(c.live(), "corp")); n != 3 {
+		t.Errorf("chain of %d certificates below a withdrawn root, want 3", n)
+	}
+}
+
 func TestCompromiseAfterMoveReachesBothRoots(t *testing.T) {
 	c := newRollover(t, 1)
 	before := c.issue(c.live(), "corp")

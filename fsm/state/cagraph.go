@@ -112,10 +112,25 @@ func ChainCrossCertificate(chain []*lifecycle.CACert) []byte {
 	return nil
 }
 
-// DeliveryChain is CAChain, but its root has a cross-certificate only while that is valid.
+// CrossCertificateToDeliver returns a root's valid cross-certificate, or nil if it has none or the key that
+// signed it was reported as compromised. Before format 10, such a key can stay in the trust set until the
+// operator revokes it. A withdrawn root keeps its cross-certificate until then, as WithdrawnRoot expects,
+// because it has no other chain.
+func (v *View) CrossCertificateToDeliver(root *lifecycle.CACert, now lifecycle.Instant) *lifecycle.InstanceCertificate {
+	cross := v.CrossCertificate(root, now)
+	if cross == nil || v.Version(root.Issuer, root.Version).Withdrawn {
+		return cross
+	}
+	if v.CACompromise(v.CACertByKID(cross.IssuerKID)) != nil {
+		return nil
+	}
+	return cross
+}
+
+// DeliveryChain is CAChain, but its root has a cross-certificate only if CrossCertificateToDeliver returns it.
 func (v *View) DeliveryChain(ca *lifecycle.CACert) []*lifecycle.CACert {
 	chain := v.CAChain(ca)
-	if top := chain[len(chain)-1]; top.Cross != nil && v.CrossCertificate(top, v.Clock()) == nil {
+	if top := chain[len(chain)-1]; top.Cross != nil && v.CrossCertificateToDeliver(top, v.Clock()) == nil {
 		plain := *top
 		plain.Cross = nil
 		chain[len(chain)-1] = &plain

@@ -128,6 +128,9 @@ func TestRareHistories(t *testing.T) {
 		"expired certificate of one node":                {seed: 981, varied: true},
 		"leaf that outlasts its CA's newest certificate": {seed: 1138, varied: true},
 		"expired chain of one node, and its responders":  {seed: 1478, varied: true},
+		"mutual cross-signer with a reported key":        {seed: 628, varied: true},
+		"imported cross-signer with a reported key":      {seed: 1336, varied: true},
+		"longer validity for a reported root":            {seed: 1356, varied: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if r := play(t, s, s.history()); r.violation != nil {

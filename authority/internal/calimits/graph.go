@@ -174,7 +174,7 @@ func (g Graph) crossChain(root CA) ([]CA, error) {
 	if root.Row == nil {
 		return nil, nil
 	}
-	signed := g.View.CrossCertificate(root.Row, g.Now)
+	signed := g.View.CrossCertificateToDeliver(root.Row, g.Now)
 	if signed == nil {
 		return nil, nil
 	}
