@@ -8,6 +8,8 @@ import (
 	"crypto/x509"
 	"slices"
 
+	"golang.org/x/crypto/ssh"
+
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/publish"
@@ -138,6 +140,10 @@ func (s *Service) untrackedItem(p PresentedCertificate, spec CertRevocationSpec)
 	it.InvalidityAt, it.Comment = spec.InvalidityAt, spec.Comment
 	it.Series = spec.Reason == lifecycle.KeyCompromise && coversSeries(s.View(), spec.Reason, spec.Exact)
 	expired := it.NotAfter != 0 && s.Now() > it.NotAfter
+	isLogin := p.SSH != nil && p.SSH.CertType == ssh.UserCert
+	if expired && !isLogin && spec.Reason.Dismisses(it.NotAfter, s.Now()) {
+		expired = false // it may still be reported as late
+	}
 	switch {
 	case p.SSH != nil && expired && !spec.Reason.IsCompromise():
 		return it, Refuse(state.CertificateExpired, "", "the certificate expired at %s: it can only be revoked with --reason keyCompromise", it.NotAfter)

@@ -180,6 +180,16 @@ func (c *Certificate) Late(now Instant) bool {
 	return c.ToRenew() && lasting && RenewAfter(c.NotBefore, c.NotAfter) <= now && now <= c.NotAfter
 }
 
+// LateAfterExpiry is how long a certificate that was not renewed is still reported after its expiry,
+// because a server may still present it.
+const LateAfterExpiry = 7 * Day
+
+// Dismisses reports whether a revocation for this reason is accepted for an unrenewed certificate that has
+// expired at notAfter. It records that the certificate is no longer needed, which ends the reports about it.
+func (r Reason) Dismisses(notAfter, now Instant) bool {
+	return r != CertificateHold && !r.IsCompromise() && now <= notAfter.Add(LateAfterExpiry)
+}
+
 // ToRenew reports whether somebody has to renew the certificate if it is still needed.
 func (c *Certificate) ToRenew() bool {
 	return c.State == CertIssued && c.ReplacedBy == nil && c.Profile != ProfileCA && c.Profile != ProfileOCSP && c.Instance == "" && !c.NodeTLS() && !c.Test

@@ -75,3 +75,27 @@ func (v *View) CertificatesInArchive(a *lifecycle.Archive) (certs []*lifecycle.C
 	})
 	return certs, err
 }
+
+// EachDERInArchive calls fn with the encoding of each certificate in one archive file. der is valid only
+// during the call.
+func (v *View) EachDERInArchive(a *lifecycle.Archive, fn func(s lifecycle.Serial, der []byte)) error {
+	return v.history(func(h *history) error {
+		manifest, err := h.blocks(a)
+		if err != nil {
+			return err
+		}
+		for block := range manifest {
+			if manifest[block].Table != string(TableCertDERs) {
+				continue
+			}
+			rows, err := h.blockRows(a, block)
+			if err != nil {
+				return err
+			}
+			for _, row := range rows {
+				fn(serialAt(row.key), row.row)
+			}
+		}
+		return nil
+	})
+}
