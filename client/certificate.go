@@ -23,9 +23,10 @@ func (c *Client) RenewCertificate(ctx context.Context, serial string, r wire.Ren
 
 // Certificates finds certificates. Queries: wire.QueryIssuer, QueryName, QueryActor,
 // QueryNode, QueryProfile, QueryState, QueryExpires; or QuerySerials alone, which omits
-// unknown serial numbers.
+// unknown serial numbers. To select certificates for a revocation, use the state
+// wire.CertificateUnrevoked: wire.Good omits those whose chain fails, perhaps only for a while.
 func (c *Client) Certificates(ctx context.Context, opts ...Option) (wire.List[wire.Certificate], error) {
-	return list[wire.Certificate](ctx, c, wire.PathCertificates, opts)
+	return list[wire.Certificate](ctx, c, wire.PathCertificates, append([]Option{declareFormat}, opts...))
 }
 
 // Certificate returns one certificate. The serial number can have any usual spelling.
@@ -50,9 +51,9 @@ type CertificateStatus struct {
 }
 
 // Good reports whether the certificate may be trusted. It is false for every other status.
-// It ignores Deadline, which reports when verifiers that check CRLs reject the chain.
+// That includes wire.Unverifiable, for which Deadline has the cause.
 func (s *CertificateStatus) Good() bool {
-	return s != nil && s.CertificateClaims.Status == wire.Good
+	return s != nil && s.Deadline.Status(s.Status) == wire.Good
 }
 
 // CertificateStatus asks the public listeners whether a certificate may be trusted now. It
@@ -84,5 +85,6 @@ func VerifyCertificateStatus(jws string, e Expect) (*wire.CertificateClaims, err
 	if claims.Serial != path.Base(e.Subject) {
 		return nil, fmt.Errorf("verify a status answer: %w: it names serial %.50q", ErrOtherQuestion, claims.Serial)
 	}
+	claims.Status = claims.Deadline.Status(claims.Status)
 	return claims, nil
 }

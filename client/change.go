@@ -22,11 +22,16 @@ const (
 	firstHold    = time.Second     // how long the node may wait for a level; a fence takes a fraction of it
 )
 
+// declareFormat tells the server which fields and values this client knows.
+func declareFormat(cl *call) {
+	cl.header.Set(wire.HeaderFormat, strconv.FormatUint(command.MaxFormat, 10))
+}
+
 // send sends a change. With Plan a lost answer has no consequences.
 func send[T any](ctx context.Context, c *Client, method, path string, body any, opts []Option) (*T, error) {
 	cl := newCall(method, path, opts)
 	cl.body, cl.mutation = body, cl.query.Get(wire.QueryPlan) == ""
-	cl.header.Set(wire.HeaderFormat, strconv.FormatUint(command.MaxFormat, 10))
+	declareFormat(cl)
 	out := new(T)
 	if op, ok := any(out).(*wire.Operation); ok && cl.mutation {
 		if err := c.changeAndWait(ctx, cl, op); err != nil {

@@ -99,7 +99,7 @@ func (s *statusCache) checkLeaf(cert *x509.Certificate) (*CertificateStatus, err
 	switch {
 	case err != nil:
 		return nil, err
-	case !status.Good():
+	case !status.Good() && status.Status != wire.Unverifiable:
 		return nil, fmt.Errorf("its status is %s", status.Status)
 	case status.Deadline != nil && (status.Deadline.Passed || time.Now().UnixMilli() >= int64(status.Deadline.At)):
 		return nil, fmt.Errorf("its chain is no longer valid: %s", status.Deadline.Detail)
@@ -145,8 +145,9 @@ func (s *statusCache) checkCA(key statusKey, ca, signer *x509.Certificate) error
 		return err
 	}
 	// Unknown is a current statement that no CRL of the cluster lists the certificate. A record cannot
-	// be required, because there is none of what an offline root has signed.
-	if !status.Good() && status.Status != wire.Unknown {
+	// be required, because there is none of what an offline root has signed. Unverifiable concerns the
+	// CA's current chain, which need not be the one that the peer has presented.
+	if !status.Good() && status.Status != wire.Unknown && status.Status != wire.Unverifiable {
 		return fmt.Errorf("its status is %s", status.Status)
 	}
 	return nil

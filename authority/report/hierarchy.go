@@ -116,5 +116,5 @@ func eachValid(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant, vis
 			return nil
 		}
 	}
-	return errors.New("there are too many to count; see chancery cert list --issuer NAME --status good")
+	return errors.New("there are too many to count; see chancery cert list --issuer NAME --status unrevoked")
 }

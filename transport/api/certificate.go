@@ -352,6 +352,7 @@ func (c *call) listCertificates() (any, error) {
 	if err == nil && list.Next == "" {
 		err = c.appendImported(&list, q, onlyLate)
 	}
+	list.Items = c.filterByChain(list.Items)
 	if q.Person == "" {
 		list.Warnings = append(list.Warnings, c.uncountedWarnings(c.snap.View, q.Issuer)...)
 	} else { // a person's certificates are always stored
@@ -390,16 +391,35 @@ func (c *call) certificatesOf() (any, error) {
 	found, err := c.certificatesOrArchived(serials)
 	found = slices.DeleteFunc(found, func(row *lifecycle.Certificate) bool { return row == nil || !c.reads().certificate(row) })
 	list, err := c.foundCertificates(state.CertPage{Certificates: found}, err)
-	list.Items = append(list.Items, imported...)
+	list.Items = c.filterByChain(append(list.Items, imported...))
 	return list, err
 }
 
+// filterByChain completes the filters good and unverifiable, which ofStatus cannot tell apart.
+//
+// An SDK that does not declare its format selects certificates for a revocation with the filter good or
+// by serial number, and skips other statuses. It must not miss those whose chain fails.
+func (c *call) filterByChain(items []wire.Certificate) []wire.Certificate {
+	status := c.query.Get(wire.QueryState)
+	switch mayRevoke := status == wire.Good || c.query.Has(wire.QuerySerials); {
+	case mayRevoke && c.fromUnversionedSDK():
+		for i := range items {
+			if items[i].Unrevoked() {
+				items[i].Status = wire.Good
+			}
+		}
+	case status == wire.Good, status == wire.Unverifiable:
+		return slices.DeleteFunc(items, func(w wire.Certificate) bool { return w.Status != status })
+	}
+	return items
+}
+
 // ofStatus restricts a query to certificates for which certStatus returns this status. It
-// ignores the chain, so that a bulk revocation of "good" certificates misses none.
+// ignores the chain: see filterByChain.
 func ofStatus(q *state.CertQuery, status string, now lifecycle.Instant) error {
 	switch status {
 	case "":
-	case wire.Good:
+	case wire.Good, wire.Unverifiable, wire.CertificateUnrevoked:
 		q.States, q.From = []lifecycle.CertState{lifecycle.CertIssued}, now
 	case wire.CertificateCurrent, wire.CertificateLate: // listCertificates omits the rest
 		q.States, q.From, q.ToRenew = []lifecycle.CertState{lifecycle.CertIssued}, now, true
@@ -415,7 +435,7 @@ func ofStatus(q *state.CertQuery, status string, now lifecycle.Instant) error {
 	case "announced":
 		q.States = []lifecycle.CertState{lifecycle.CertIntent}
 	default:
-		return wire.Errorf(wire.Invalid, "state: %.40q is none of good, current, late, revoked, on_hold, expired, announced", status)
+		return wire.Errorf(wire.Invalid, "state: %.40q is none of good, unverifiable, unrevoked, current, late, revoked, on_hold, expired, announced", status)
 	}
 	return nil
 }

@@ -252,6 +252,7 @@ func addTrust(w *wire.ConsumerView, trust health.ConsumerTrust) {
 		key := &w.Keys[n]
 		ofKey := trust.Keys[lifecycle.KeyID(key.Key)]
 		key.Trust, key.TrustDetail = wire.TrustState(ofKey.State), ofKey.Detail
+		key.State = w.StateOf(key)
 		for m := range key.Instances {
 			instance := &key.Instances[m]
 			machine, counted := ofKey.Machines[instance.Instance]

@@ -202,7 +202,7 @@ func parseSelector(s string) (func(map[string]string) bool, error) {
 func (c *call) summary(k *lifecycle.Key) wire.KeySummary {
 	s := wire.KeySummary{Name: string(k.ID), Purpose: k.Purpose, Alg: k.Alg, Custody: k.Custody, Owner: k.Owner, BusinessReason: k.Reason, Labels: labels(k.Labels),
 		ActiveVersion: k.Active, NewestVersion: k.Newest, CreatedAt: wire.Time(k.Created.At), Overdue: health.Overdue(c.snap.View, k, c.now())}
-	number := cmp.Or(k.Active, k.Newest)
+	number := cmp.Or(k.Active, c.suspendedSigner(k), k.Newest)
 	ver := c.snap.Version(k.ID, number)
 	if ver == nil {
 		return s
@@ -218,6 +218,19 @@ func (c *call) summary(k *lifecycle.Key) wire.KeySummary {
 		}
 	}
 	return s
+}
+
+// suspendedSigner returns the version that would sign if it were not suspended, or 0.
+func (c *call) suspendedSigner(k *lifecycle.Key) uint64 {
+	if k.Active != 0 {
+		return 0
+	}
+	for _, ver := range slices.Backward(c.snap.Versions(k.ID)) {
+		if ver.State == lifecycle.Suspended && ver.SuspendedFrom == lifecycle.Active {
+			return ver.Number
+		}
+	}
+	return 0
 }
 
 func (c *call) now() lifecycle.Instant { return lifecycle.Instant(c.Clock().UnixMilli()) }

@@ -24,7 +24,7 @@ func (c *call) validity() *health.Validity {
 }
 
 // applyDeadline corrects the description of a certificate whose chain fails before it expires.
-// Status stays as it is: clients take "revoked" to mean that the certificate has its own revocation.
+// Its status is then unverifiable: clients take "revoked" to mean that it has its own revocation.
 func (c *call) applyDeadline(w *wire.Certificate, cert *lifecycle.Certificate) {
 	if window, early := c.validity().EarlyRenewal(cert); early {
 		w.RenewAfter = min(w.RenewAfter, wire.Time(window.From))
@@ -36,18 +36,20 @@ func (c *call) applyDeadline(w *wire.Certificate, cert *lifecycle.Certificate) {
 		w.RenewAfter = min(w.RenewAfter, wire.Time(d.At))
 	}
 	w.Deadline = transport.ChainDeadline(d, c.now())
+	w.Status = w.Deadline.Status(w.Status)
 }
 
-// applyLimits corrects the description of a good certificate that the limits of a CA reject. It leaves
+// applyLimits corrects the description of an unrevoked certificate that the limits of a CA reject. It leaves
 // RenewAfter, because a renewal would not help. der is nil unless the certificate was imported.
 func (c *call) applyLimits(w *wire.Certificate, cert *lifecycle.Certificate, der []byte) {
-	if w.Status != wire.Good {
+	if !w.Unrevoked() {
 		return
 	}
 	check := c.validity().CheckLimits(cert, der)
 	w.Warning = check.Warning
 	if check.Deadline != nil {
 		w.Deadline = transport.ChainDeadline(check.Or(c.validity().Deadline(cert)), c.now())
+		w.Status = w.Deadline.Status(w.Status)
 	}
 }
 

@@ -132,8 +132,10 @@ func (s *statement) certificate(subject, serial string, status publish.Certifica
 	out := &wire.CertificateAnswer{CertificateStatus: certificateView(serial, status), Position: transport.Position(s.snap.Position()), AsOf: wire.AsTime(s.snap.AsOf), Freshness: transport.FreshnessOf(s.snap)}
 	out.Deadline = transport.ChainDeadline(s.deadline(status), instant(s.now))
 	out.MaxAgeSeconds = s.maxAge(status.Answer, expires)
+	signed := out.CertificateStatus // see wire.CertificateClaims
+	out.Status = out.Deadline.Status(out.Status)
 	return s.finish(wire.TypCertificate, func(notAfter time.Time, node string) any {
-		return &wire.CertificateClaims{Statement: s.commonFields(subject, expires, notAfter, node), CertificateStatus: out.CertificateStatus}
+		return &wire.CertificateClaims{Statement: s.commonFields(subject, expires, notAfter, node), CertificateStatus: signed}
 	}, out, &out.Signed, &out.JWS)
 }
 

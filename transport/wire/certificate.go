@@ -263,7 +263,7 @@ type Certificate struct {
 	NotBefore         Time            `json:"not_before"`
 	NotAfter          Time            `json:"not_after"`
 	RenewAfter        Time            `json:"renew_after"`
-	Status            string          `json:"status"` // good, revoked, on_hold, expired, announced
+	Status            string          `json:"status"` // good, unverifiable, revoked, on_hold, expired, announced
 	Late              bool            `json:"late"`   // should have been renewed, and nothing has taken its place
 	Revocation        *CertRevocation `json:"revocation"`
 	Requester         string          `json:"requester"`
@@ -422,9 +422,9 @@ type DropProfile struct {
 
 // Calendar counts the certificates that expire on each day and that somebody has to renew. It
 // omits those that have a successor, and those of CAs and OCSP responders, which the cluster
-// renews itself.
+// renews itself. It includes the late ones that have already expired.
 type Calendar struct {
-	Until    Time          `json:"until"`  // certificates that expire later are not counted
+	Until    Time          `json:"until"`  // certificates that expire later are counted only if they are late and this is the default
 	Ending   int           `json:"ending"` // the total of all days
 	Late     int           `json:"late"`   // of these, how many should have been renewed already
 	Days     []CalendarDay `json:"days"`   // days on which certificates expire, the first one first

@@ -160,6 +160,28 @@ type ConsumerKey struct {
 	// Trust is the least safe state of its machines, including those that have not reported. Older nodes omit it.
 	Trust       TrustState `json:"trust,omitempty"`
 	TrustDetail string     `json:"trust_detail,omitempty"` // the cause, in one sentence
+
+	// State is confirmed, has the keys, behind, lapsed, never seen or retired. Older nodes omit it.
+	State string `json:"state,omitempty"`
+}
+
+// StateOf returns ConsumerKey.State for one of the consumer's keys. People read "confirmed" as "safe", so
+// that requires the revocations as well as the current public keys.
+func (c *ConsumerView) StateOf(k *ConsumerKey) string {
+	hasKeys := k.Confirmed >= k.Expect && k.UnprovenAlgorithm == "" && k.FailedProbes == 0 && k.Trust != TrustRevoked
+	switch {
+	case c.RetiredAt != 0:
+		return "retired"
+	case hasKeys && (k.Trust == TrustLoaded || k.Trust == TrustTested):
+		return "confirmed"
+	case hasKeys:
+		return "has the keys"
+	case k.Lapsed:
+		return "lapsed"
+	case k.LastSeenAt != 0:
+		return "behind"
+	}
+	return "never seen"
 }
 
 // ConsumerInstance is what one instance has confirmed.

@@ -90,7 +90,7 @@ type CRLHealth struct {
 // AwaitsCRL reports whether the operation is committed but missing from a CRL.
 func (o *Operation) AwaitsCRL() bool { return o.Published != nil && o.Published.Pending }
 
-// Unverifiable is the status shown for a good certificate whose ChainDeadline has passed. Unlike
+// Unverifiable is the status of an unrevoked, unexpired certificate whose ChainDeadline has passed. Unlike
 // a revocation, this can end.
 const Unverifiable = "unverifiable"
 
@@ -101,6 +101,9 @@ func (d *ChainDeadline) Status(recorded string) string {
 	}
 	return recorded
 }
+
+// Unrevoked reports whether the filter CertificateUnrevoked selects the certificate.
+func (c *Certificate) Unrevoked() bool { return c.Status == Good || c.Status == Unverifiable }
 
 // End returns when the certificate stops verifying.
 func (c *Certificate) End() Time {

@@ -113,8 +113,8 @@ type Instance struct {
 	Attributes  []string            `json:"attributes,omitempty"` // as the device reports them
 	PublishedAt Time                `json:"published_at"`
 	MaySign     bool                `json:"may_sign"`
-	Signatures  uint64              `json:"signatures"` // released since this node's journal began, as far as the answering node knows
-	LastUsedAt  Time                `json:"last_used_at"`
+	Signatures  uint64              `json:"signatures"`   // released since this node's journal began, as far as the answering node knows
+	LastUsedAt  Time                `json:"last_used_at"` // null if it has signed only canaries, which signatures includes
 	Revocation  *Revocation         `json:"revocation,omitempty"`
 	Detail      string              `json:"detail,omitempty"`
 	PEM         string              `json:"pem,omitempty"` // key show and versions; not in lists
@@ -147,7 +147,7 @@ type KeySummary struct {
 	Labels         map[string]string   `json:"labels"`
 	ActiveVersion  uint64              `json:"active_version"`
 	NewestVersion  uint64              `json:"newest_version"`
-	State          lifecycle.State     `json:"state"` // of the active version, or of the newest one
+	State          lifecycle.State     `json:"state"` // of the active or suspended signing version, or else of the newest one
 	InstancesOK    int                 `json:"instances_ready"`
 	Instances      int                 `json:"instances"`
 	CreatedAt      Time                `json:"created_at"`

@@ -63,7 +63,8 @@ type StatusClaims struct {
 	Versions         []VersionClaims `json:"versions"`
 }
 
-// CertificateClaims is the payload of a status answer about a certificate.
+// CertificateClaims is the payload of a status answer about a certificate. The signed payload expresses
+// Unverifiable as Good with a passed Deadline, because verifiers treat any other word as a forgery.
 type CertificateClaims struct {
 	Statement
 	CertificateStatus

@@ -256,14 +256,17 @@ type KeyStatus struct {
 const (
 	CertificateOnHold  = "on_hold"
 	CertificateEnded   = "expired"
-	CertificateCurrent = "current" // only in lists: good, and whoever requested it has to renew it
-	CertificateLate    = "late"    // only in lists: good, but due for renewal and without a successor
+	CertificateCurrent = "current" // only as a filter: unrevoked, and its requester has to renew it
+	CertificateLate    = "late"    // only as a filter: overdue for renewal, even if it has recently expired
+
+	// CertificateUnrevoked is only a filter. It selects both Good and Unverifiable, as a revocation must.
+	CertificateUnrevoked = "unrevoked"
 )
 
 // CertificateStatus is the public information about a certificate.
 type CertificateStatus struct {
 	Serial    string `json:"serial"`
-	Status    string `json:"status"` // good, revoked, on_hold, expired, unknown or indeterminate
+	Status    string `json:"status"` // good, unverifiable, revoked, on_hold, expired, unknown or indeterminate
 	Issuer    Text   `json:"issuer"`
 	IssuerKID Text   `json:"issuer_kid"`
 	NotBefore Time   `json:"not_before"`

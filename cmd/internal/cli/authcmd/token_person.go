@@ -91,9 +91,9 @@ func revokeCertificatesOf(s *cmdutil.Session, person string, report *wire.Operat
 // selectCertificatesOf returns the serial numbers of a person's valid and held certificates, by issuer.
 func selectCertificatesOf(s *cmdutil.Session, person string, report *wire.Operation) (map[string][]string, error) {
 	serials := map[string][]string{}
-	for _, status := range []string{wire.Good, wire.CertificateOnHold} {
+	for _, status := range []string{wire.CertificateUnrevoked, wire.CertificateOnHold} {
 		for cursor, more := "", true; more; {
-			page, err := s.Conn.Certificates(s.Ctx, client.Query(wire.QueryPerson, person), client.Query(wire.QueryState, status), client.Page(wire.MaxListLimit, cursor))
+			page, err := cmdutil.CertificatesInState(s.Ctx, s.Conn, status, client.Query(wire.QueryPerson, person), client.Page(wire.MaxListLimit, cursor))
 			if err != nil {
 				return nil, err
 			}

@@ -108,15 +108,17 @@ func newCmdCertList() *cmdutil.Command {
 		},
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.Enum("status", "filter by `STATUS`",
-				"good", "current", "late", "revoked", "on_hold", "expired", "announced").
+				"good", "unverifiable", "unrevoked", "current", "late", "revoked", "on_hold", "expired", "announced").
 				Explain(map[string]string{
-					"good":      "neither expired nor revoked",
-					"current":   "good and not yet replaced, through any protocol",
-					"late":      "current, and either overdue for renewal or issued by a CA that is revoked or cannot update its CRL",
-					"revoked":   "revoked permanently",
-					"on_hold":   "revoked temporarily; undo with 'chancery cert release'",
-					"expired":   "past its expiry date",
-					"announced": "requested, but not yet issued",
+					"good":         "neither expired nor revoked, and its chain verifies",
+					"unverifiable": "rejected because of a CA in its chain",
+					"unrevoked":    "good or unverifiable",
+					"current":      "unrevoked and not yet replaced, through any protocol",
+					"late":         "current, and either overdue for renewal or issued by a CA that is revoked or cannot update its CRL",
+					"revoked":      "revoked permanently",
+					"on_hold":      "revoked temporarily; undo with 'chancery cert release'",
+					"expired":      "past its expiry date",
+					"announced":    "requested, but not yet issued",
 				}).Lenient().Query(wire.QueryState),
 		}, filterFlags(), []cmdutil.Flag{
 			cmdutil.FutureTime("expires-after", "select certificates that expire after `TIME`").Query(wire.QueryLasts),

@@ -74,7 +74,7 @@ func (b *bulk) add(c *wire.Certificate) {
 		return
 	}
 	b.seen[id] = true
-	if c.Status != "good" && (c.Status != wire.CertificateOnHold || b.reason == lifecycle.CertificateHold) {
+	if !c.Unrevoked() && (c.Status != wire.CertificateOnHold || b.reason == lifecycle.CertificateHold) {
 		b.Skipped[c.Status]++
 		b.noteEnded(c)
 		return
@@ -331,26 +331,26 @@ func filtered(s *cmdutil.Session, c *client.Client, b *bulk) error {
 	}
 	progress := s.StartProgress("finding certificates")
 	defer progress.Stop()
-	statuses := []string{wire.Good, wire.CertificateOnHold}
+	statuses := []string{wire.CertificateUnrevoked, wire.CertificateOnHold}
 	if filtersReportKeys(s, b.reason) {
 		statuses = append(statuses, wire.Revoked)
 	}
 	for _, status := range statuses {
-		query := append(slices.Clip(opts), client.Query(wire.QueryState, status))
+		query := slices.Clip(opts)
 		add := b.add
 		if status == wire.Revoked {
 			query = append(query, client.Query(wire.QueryLasts, time.Now().UTC().Format(time.RFC3339)))
 			add = b.addUnreported
 		}
 		for cursor, more := "", true; more; {
-			page, err := c.Certificates(s.Ctx, append(slices.Clip(query), client.Page(wire.MaxListLimit, cursor))...)
+			page, err := cmdutil.CertificatesInState(s.Ctx, c, status, append(slices.Clip(query), client.Page(wire.MaxListLimit, cursor))...)
 			if err != nil {
 				return err
 			}
 			for i := range page.Items {
 				add(&page.Items[i])
 			}
-			if cursor == "" && status == "good" {
+			if cursor == "" && status == wire.CertificateUnrevoked {
 				b.Warnings = append(b.Warnings, page.Warnings...)
 			}
 			progress.Setf("finding certificates: %d", b.Count)

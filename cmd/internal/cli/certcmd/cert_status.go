@@ -72,19 +72,19 @@ func certStatus(s *cmdutil.Session) error {
 		}
 		s.Notef("the certificate is not revoked, but the cluster has no record of its issuance; to check it against the CRL, add --crl and --issuer-cert")
 	}
-	if n.cert != nil && answer.Deadline.Status(answer.Status) == wire.Good {
+	if n.cert != nil && answer.Good() {
 		deadline, err := checkFileChain(s, n, answer, opts)
 		if err != nil {
 			return cmdutil.VerificationError(err)
 		}
 		answer.Deadline = cmp.Or(deadline, answer.Deadline)
+		answer.Status = answer.Deadline.Status(answer.Status)
 	}
 	warnAboutLimits(s, answer.Warning)
-	status := answer.Deadline.Status(answer.Status)
-	if err := s.Print(certStatusView(s, answer)); err != nil || (answer.Good() && status == wire.Good) {
+	if err := s.Print(certStatusView(s, answer)); err != nil || answer.Good() {
 		return err
 	}
-	return cmdutil.CheckFailedf("certificate %s is %s", answer.Serial, status)
+	return cmdutil.CheckFailedf("certificate %s is %s", answer.Serial, answer.Status)
 }
 
 // warnAboutLimits prints why some verifiers reject a certificate. warning may be empty.
@@ -131,7 +131,7 @@ type verifiedCertificate struct {
 func certStatusView(s *cmdutil.Session, a *client.CertificateStatus) output.View {
 	v := output.View{Value: verifiedCertificate{a, true}, Names: []string{a.Serial}}
 	v.AddField("serial", a.Serial)
-	v.AddField("status", a.Deadline.Status(a.Status))
+	v.AddField("status", a.Status)
 	v.AddField("verifies until", formatDeadline(a.Deadline))
 	if a.Issuer != "" {
 		v.AddField("issuer", string(a.Issuer))

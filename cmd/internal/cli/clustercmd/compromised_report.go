@@ -106,7 +106,7 @@ func (in *incident) remaining() (steps []wire.ManualStep) {
 			"The node could record forged ones in any node's name, so their keys alone cannot renew them", strings.Join(issuers, ", "))
 	}
 	if !in.hasSources && in.heldIssuerKey() {
-		add(wire.Review, "chancery cert list --status good", "Look for certificates that the attacker renewed on other nodes, or requested with stolen tokens. "+
+		add(wire.Review, "chancery cert list --status unrevoked", "Look for certificates that the attacker renewed on other nodes, or requested with stolen tokens. "+
 			"The cluster tracks those only once the upgrade is finished")
 	}
 	if tokens := in.otherTokens(); len(tokens) > 0 && in.s.Bool("revoke-tokens") {

@@ -50,32 +50,13 @@ func listConsumers(s *cmdutil.Session) error {
 	for _, x := range l.Items {
 		v.Names = append(v.Names, x.Name)
 		for _, k := range x.Keys {
-			v.Rows = append(v.Rows, []string{x.Name, string(x.Class), x.Owner, k.Key, fmt.Sprint(k.Confirmed), fmt.Sprint(k.Expect), consumerState(&x, &k, s.IsText()), output.Time(k.LastSeenAt), trustText(k.Trust)})
+			v.Rows = append(v.Rows, []string{x.Name, string(x.Class), x.Owner, k.Key, fmt.Sprint(k.Confirmed), fmt.Sprint(k.Expect), x.StateOf(&k), output.Time(k.LastSeenAt), trustText(k.Trust)})
 		}
 	}
 	for _, x := range l.Shadow { // unregistered consumers: they have only an address, which no command accepts
 		v.Rows = append(v.Rows, []string{output.OrDash(""), "not registered", output.OrDash(x.Agent), output.OrDash(x.Key), "-", "-", fmt.Sprintf("%d fetches from %s", x.Fetches, x.Address), output.Time(x.LastAt), string(wire.TrustUnknown)})
 	}
 	return s.PrintPage(v, l.Next)
-}
-
-// consumerState tells whether a consumer has the current public keys. People read "confirmed" as "safe",
-// so a terminal shows that word only if the consumer is also known to have the revocations.
-func consumerState(c *wire.ConsumerView, k *wire.ConsumerKey, terminal bool) string {
-	switch {
-	case c.RetiredAt != 0:
-		return "retired"
-	case k.Confirmed >= k.Expect && k.UnprovenAlgorithm == "" && k.FailedProbes == 0 && k.Trust != wire.TrustRevoked:
-		if terminal && k.Trust != wire.TrustLoaded && k.Trust != wire.TrustTested {
-			return "has the keys"
-		}
-		return "confirmed"
-	case k.Lapsed:
-		return "lapsed"
-	case k.LastSeenAt != 0:
-		return "behind"
-	}
-	return "never seen"
 }
 
 // trustText shows the missing state from an older node as unknown.
@@ -132,7 +113,7 @@ func consumerView(x *wire.ConsumerView, terminal bool) output.View {
 		v.AddField("retired", output.Time(x.RetiredAt)+" by "+string(x.RetiredBy))
 	}
 	for _, k := range x.Keys {
-		v.AddField("key "+k.Key, fmt.Sprintf("%s: %d of %d instances have %s", consumerState(x, &k, terminal), k.Confirmed, k.Expect, digestText(k.Digest, terminal)))
+		v.AddField("key "+k.Key, fmt.Sprintf("%s: %d of %d instances have %s", x.StateOf(&k), k.Confirmed, k.Expect, digestText(k.Digest, terminal)))
 		if k.FailedProbes > 0 {
 			v.AddField("  failed probes", fmt.Sprintf(failedProbesText(terminal), k.FailedProbes))
 		}

@@ -61,7 +61,7 @@ func (w *world) trustByView() map[string]wire.TrustState {
 			views["trust map"] = node.Verifiers[0].State
 		}
 	}
-	if listed.Trust == wire.TrustRevoked && (consumerState(&listed, &listed.Keys[0], false) == "confirmed" || listed.TrustingMachines != 1) {
+	if listed.Trust == wire.TrustRevoked && (listed.Keys[0].State == "confirmed" || listed.TrustingMachines != 1) {
 		w.broken("list-state", "consumer list contradicts itself: %+v", listed)
 	}
 	return views
