@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -16,19 +17,23 @@ type dated struct {
 	key lifecycle.KeyID
 }
 
+// cursor returns the cursor of the page that begins with d. Cursors sort as byDate does.
+func (d dated) cursor() string { return fmt.Sprintf("%016d-%s", int64(d.at), d.key) }
+
 func (c *call) soonRotations(limit int) (any, error) {
-	if c.query.Has(wire.QueryCursor) {
-		return nil, wire.Errorf(wire.Invalid, "%s: a list by dates has one page, of %d rotations at most", wire.QueryCursor, wire.MaxListLimit)
+	from := c.query.Get(wire.QueryCursor)
+	if date, _, _ := strings.Cut(from, "-"); from != "" && (date == "" || strings.Trim(date, "0123456789") != "") {
+		return nil, wire.Errorf(wire.Invalid, "%s: %.40q is not from a list of upcoming rotations", wire.QueryCursor, from)
 	}
 	l, now := listOf(c, []wire.KeyRotation{}, ""), c.now()
 	all, err := c.byDate(now)
 	for _, d := range all {
 		k := c.snap.Key(d.key)
-		if k == nil || !c.readsKey(k.ID) {
+		if k == nil || d.cursor() < from || !c.readsKey(k.ID) {
 			continue
 		}
 		if len(l.Items) == limit {
-			l.Warnings = append(l.Warnings, fmt.Sprintf("only the next %d rotations are listed", limit))
+			l.Next = wire.Text(d.cursor())
 			break
 		}
 		l.Items = append(l.Items, c.keyRotation(k, rotation.Explain(c.snap.View, k.ID, now)))

@@ -37,6 +37,10 @@ func TestRotationsSoon(t *testing.T) {
 			t.Errorf("%s%s: %s, want %s", c.as, c.query, got, c.want)
 		}
 	}
+	first := get[wire.List[wire.KeyRotation]](t, n.ask("admin", "GET", wire.PathRotations+"?state=soon&limit=1", nil))
+	if got := ask("admin", "&cursor="+string(first.Next)); got != "[ci-a web]" {
+		t.Errorf("the second page is %s, want [ci-a web]", got)
+	}
 	refused(t, n.ask("admin", "GET", wire.PathRotations+"?state=soon&cursor=web", nil), wire.Invalid)
 }
 
