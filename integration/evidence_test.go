@@ -123,7 +123,7 @@ func TestStatusReportsLostEvidence(t *testing.T) {
 		n.start(t)
 		c.waitReady(n, "?for=sign")
 		if round == 0 { // the other round acknowledges without waiting for the node's report
-			fails("checked only the journal of n1", "audit", "verify")
+			fails("the audit journal of n1 is broken", "audit", "verify")
 			awaitEvidenceProblems(t, n, health.AuditRecordsLost)
 			fails("chancery audit acknowledge n1", "audit", "verify")
 		}

@@ -33,7 +33,7 @@ func TestSealedJournalLossAndRepair(t *testing.T) {
 	c := startCluster(t, 1)
 	n := c.nodes[0]
 	admin := func(args ...string) ended { return must(t, c.adminEnvFor(n), args...) }
-	report := []string{"report", "signatures", "ci", "--require-complete"}
+	report := []string{"report", "signatures", "ci"}
 	glob := func(pattern string) []string {
 		names, err := filepath.Glob(pattern)
 		if err != nil {
@@ -78,7 +78,7 @@ func TestSealedJournalLossAndRepair(t *testing.T) {
 			t.Errorf("%v succeeded without a sealed file:\n%s%s", args, r.stdout, r.stderr)
 		}
 	}
-	admin(report[:3]...) // without the flag, an incomplete report only warns
+	admin(append(report, "--require-complete=false")...)
 	awaitEvidenceProblems(t, n, health.AuditJournalDamaged)
 
 	plain := strings.TrimSuffix(lost, ".zst")

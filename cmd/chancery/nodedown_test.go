@@ -91,6 +91,9 @@ var readArguments = map[string]string{
 	"wait":              "$(cat request)",
 }
 
+// incompleteReads has the exit code of each read whose result lacks the records of a node that is down.
+var incompleteReads = map[string]int{"audit export": 3, "audit list": 3, "audit verify": 3, "node orphans": 3, "report signatures": 5}
+
 // readCommands returns the commands of access.Table that only read from a cluster.
 func readCommands() []string {
 	commands, endpoints := slices.Collect(maps.Keys(readArguments)), api.Endpoints()
@@ -195,14 +198,14 @@ func TestReadsWithNodeDown(t *testing.T) {
 	run("chancery dev kill 3 --dir $DEV", 0)
 	marked, unexplained := map[string]bool{}, map[string]answer{}
 	for _, command := range readCommands() {
-		got := read(command, 0)
+		got := read(command, incompleteReads[command])
 		marked[command] = got.reportsOutage()
-		if !maps.Equal(got, healthy[command]) && !marked[command] {
+		if !maps.Equal(got, healthy[command]) && !marked[command] && incompleteReads[command] == 0 {
 			unexplained[command] = got
 		}
 	}
-	if got := read("audit list --all-nodes --key files", 3); !got.reportsOutage() || got["0.items.0.key"] != "files" {
-		t.Errorf("audit list --all-nodes = %v", got)
+	if got := read("audit list --key files", 3); !got.reportsOutage() || got["0.items.0.key"] != "files" {
+		t.Errorf("audit list = %v", got)
 	}
 	if got := read("key revoke files --reason keyCompromise --plan", 0); got["0.blast_radius.complete"] != "false" {
 		t.Errorf("the plan claims to count every signature: %v", got)

@@ -218,7 +218,7 @@ func (n *journalNode) awaitIdle(busy uint64) error {
 		plain, err := filepath.Glob(filepath.Join(n.auditDir(), "*.jsonl"))
 		if err == nil && len(plain) == 1 {
 			var r wire.SignatureReport
-			if _, err = n.timed(&r, "report", "signatures", "busy", "--limit", "1"); err == nil && r.Nodes[0].Tallied >= busy {
+			if _, err = n.timed(&r, "report", "signatures", "busy", "--limit", "1", "--require-complete=false"); err == nil && r.Nodes[0].Tallied >= busy {
 				return nil
 			}
 		}
@@ -257,7 +257,7 @@ func (n *journalNode) measure(busy, rare uint64) error {
 		{"complete report on a rarely used key, --since 1m", slices.Concat(report, []string{"rare", "--since", "1m"}), 1, rare},
 		{"complete report on a rarely used key, all time", slices.Concat(report, []string{"rare"}), rare, rare},
 		{"audit list of a rarely used key", []string{"audit", "list", "--key", "rare"}, rare, rare},
-		{"complete report on the busy key, first page", slices.Concat(report, []string{"busy"}), busy, busy},
+		{"complete report on the busy key, first page", slices.Concat(report, []string{"busy", "--limit", "100"}), busy, busy},
 	} {
 		var times []float64
 		for range 3 {

@@ -54,7 +54,7 @@ func (c *call) listDenials() (any, error) {
 		items = items[:limit]
 	}
 	l := listOf(c, items, cursorBefore(next))
-	l.Warnings = append(l.Warnings, fmt.Sprintf("only the journal of %s was searched: for every node, run chancery audit list --all-nodes --denied", c.Node))
+	l.Warnings = append(l.Warnings, fmt.Sprintf("only the journal of %s was searched: for every node, run chancery audit list --denied", c.Node))
 	l.Warnings = slices.Concat(l.Warnings, j.StartWarnings(audit.Filter{}), c.journalLossWarnings(0))
 	return l, nil
 }

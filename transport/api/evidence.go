@@ -118,7 +118,7 @@ func (c *call) signatureWarnings(ask *usage.Query, r *usage.Report) (warnings []
 		return n.Released > r.CallerCanaries[n.Caller] && c.snap.Consumer(n.Caller) != nil
 	}
 	if !allChecked && slices.ContainsFunc(r.Callers, mayHaveCanaries) {
-		warnings = append(warnings, "the counts of verifiers may include canaries: to see which signatures are, list them with --all")
+		warnings = append(warnings, "the counts of verifiers may include canaries: the list of signatures marks each canary")
 	}
 	return warnings
 }

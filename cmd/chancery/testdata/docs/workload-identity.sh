@@ -1,7 +1,5 @@
 check_rule() {
 	jq '.ref = "refs/heads/feature"' job.json | chancery jwt sign platform --claims - --ttl 5m >feature.jwt
 	refused 'no principal has the claims' chancery sign builds --token-file feature.jwt --in app.tar.gz
-	for api in ${CHANCERY_ADDRS//,/ }; do
-		chancery audit list --addr "$api" --key builds -o json
-	done | grep 'issuer https://ci.example.com, subject repo:shop/web'
+	chancery audit list --key builds -o json | grep 'issuer https://ci.example.com, subject repo:shop/web'
 }

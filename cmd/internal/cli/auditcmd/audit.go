@@ -19,7 +19,7 @@ func NewCmdAudit() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:        "audit",
 		Category:    cmdutil.CategoryAudit,
-		Summary:     "read and verify a node's audit journal",
+		Summary:     "read and verify the nodes' audit journals",
 		Description: "Each node keeps its own audit log, called the audit journal. The journal records the node's signatures, and the requests that the node allowed or denied.",
 		Subcommands: []*cmdutil.Command{
 			newCmdAuditList(),
@@ -34,7 +34,7 @@ func newCmdAuditList() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "list",
 		Summary:  "list audit records",
-		Examples: []string{"chancery audit list --key ci", "chancery audit list --all-nodes --denied --since 24h"},
+		Examples: []string{"chancery audit list --key ci", "chancery audit list --denied --since 24h"},
 		Flags:    slices.Concat(journalFlags(), recordFlags()),
 		Run:      runAuditList,
 	}
@@ -47,7 +47,7 @@ func runAuditList(s *cmdutil.Session) error {
 	}
 	printer := cmdutil.NewListPrinter(s, func(l recordList) output.View {
 		v := auditView(l, l.Items)
-		if s.Bool("all-nodes") {
+		if readsAllNodes(s) {
 			v.Columns++ // NODE
 		}
 		return v
@@ -117,9 +117,9 @@ func auditView(value any, items []wire.AuditRecord) output.View {
 func newCmdAuditVerify() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:        "verify",
-		Summary:     "check that a node's audit journal has not been tampered with",
+		Summary:     "check that the nodes' audit journals have not been tampered with",
 		Description: "The command reads every record. For a journal with millions of signatures, raise --timeout.",
-		Examples:    []string{"chancery audit verify --node n1"},
+		Examples:    []string{"chancery audit verify", "chancery audit verify --node n1"},
 		Flags: slices.Concat(journalFlags(), []cmdutil.Flag{
 			cmdutil.String("anchor",
 				"check the journal against `HEAD`, the SEQ:HASH value from an earlier run; requires --dir"),
@@ -142,7 +142,7 @@ func verifyAudit(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	if s.Bool("all-nodes") {
+	if readsAllNodes(s) {
 		return verifyAllJournals(s, c)
 	}
 	at, err := nodeAddr(s.Ctx, c, s.String("node"))
@@ -154,7 +154,7 @@ func verifyAudit(s *cmdutil.Session) error {
 		return err
 	}
 	if s.String("node") == "" {
-		return showAuditCheck(s, a, "checked only the journal of "+a.Node+"; to check another node's journal, add --node NAME, or --all-nodes for all")
+		return showAuditCheck(s, a, "checked only the journal of "+a.Node)
 	}
 	return showAuditCheck(s, a)
 }
@@ -227,9 +227,9 @@ func journalStart(a *wire.AuditCheck) string {
 
 func journalFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.String("node", "read the journal of `NODE`").
-			DefaultText("the node that you connect to").Complete(cmdutil.NodeNames),
-		cmdutil.Bool("all-nodes", "read the journal of every node; exit with code 3 if one is missing"),
+		cmdutil.String("node", "read only the journal of `NODE`").Complete(cmdutil.NodeNames),
+		cmdutil.Bool("all-nodes", "read the journal of every node, and exit with code 3 if one is missing; if false, read that of the node that you connect to").
+			DefaultText("true, unless you pass --node or --dir"),
 		cmdutil.String("dir", "work offline, using the files of a node's audit journal in `DIR`, not the output of audit export"),
 	}
 }

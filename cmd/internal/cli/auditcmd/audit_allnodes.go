@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -22,12 +23,50 @@ import (
 const removalSlack = 5 * time.Minute
 
 func checkAllNodes(s *cmdutil.Session) error {
-	for _, other := range []string{"node", "dir", "cursor"} {
+	for _, other := range []string{"node", "dir"} {
 		if s.Bool("all-nodes") && s.String(other) != "" {
 			return cmdutil.Usagef("specify either --all-nodes or --%s", other)
 		}
 	}
 	return nil
+}
+
+// readsAllNodes reports whether the command covers the journal of every member. The cursor of a single
+// journal is a number, and is valid only on the node that returned it.
+func readsAllNodes(s *cmdutil.Session) bool {
+	if s.IsSet("all-nodes") {
+		return s.Bool("all-nodes")
+	}
+	_, err := strconv.ParseUint(s.String("cursor"), 10, 64)
+	continuesOneJournal := err == nil
+	return s.String("node") == "" && s.String("dir") == "" && !continuesOneJournal
+}
+
+// A mergedCursor continues a list of all journals. It has the sequence number of the last record that
+// was listed, by node name, and is written as n1:12,n2:40. An absent node is read from its start.
+type mergedCursor map[string]string
+
+func parseMergedCursor(text string) (mergedCursor, error) {
+	cursor := mergedCursor{}
+	if text == "" {
+		return cursor, nil
+	}
+	for part := range strings.SplitSeq(text, ",") {
+		node, seq, _ := strings.Cut(part, ":")
+		if _, err := strconv.ParseUint(seq, 10, 64); err != nil {
+			return nil, cmdutil.Usagef("--cursor %.40q is not from a list of all nodes: pass the cursor and the --node of the previous page", text)
+		}
+		cursor[node] = seq
+	}
+	return cursor, nil
+}
+
+func (c mergedCursor) String() string {
+	var parts []string
+	for _, node := range output.SortedKeys(c) {
+		parts = append(parts, node+":"+c[node])
+	}
+	return strings.Join(parts, ",")
 }
 
 // missingNodes has the names of the members whose journals could not be read.
@@ -39,12 +78,15 @@ func (m missingNodes) err() error {
 	}
 	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "unavailable", Exit: cmdutil.ExitUnavailable, Retryable: true,
 		Message: "the result is incomplete: it lacks the journal of " + strings.Join(m, ", "),
-		Hint:    "check the nodes with chancery status, raise --timeout, or read a stopped node's journal with --dir"}}
+		Hint:    "check the nodes with chancery status, raise --timeout, or select one journal with --node or --dir"}}
 }
 
 // listMembers returns the members in name order, with a warning for each node that was removed after since.
 func listMembers(s *cmdutil.Session, c *client.Client, since time.Time) (members wire.List[wire.Node], err error) {
-	nodes, err := c.Nodes(s.Ctx)
+	var responder, responderAddr string
+	nodes, err := c.Nodes(s.Ctx, client.OnAnswer(func(addr string, h http.Header) {
+		responder, responderAddr = h.Get(wire.HeaderNode), addr
+	}))
 	if err != nil {
 		return members, err
 	}
@@ -56,6 +98,10 @@ func listMembers(s *cmdutil.Session, c *client.Client, since time.Time) (members
 		case since.Before(n.RemovedAt.Time().Add(removalSlack)):
 			members.Warnings = append(members.Warnings, fmt.Sprintf("the journal of the former node %s, removed at %s, is not included: read its backup with --dir", n.Name, output.Time(n.RemovedAt)))
 		}
+	}
+	if len(members.Items) == 1 && members.Items[0].Name == responder {
+		// The advertised address may be unreachable from here, as with a forwarded port.
+		members.Items[0].Addrs.API = responderAddr
 	}
 	slices.SortFunc(members.Items, func(a, b wire.Node) int { return cmp.Compare(a.Name, b.Name) })
 	return members, nil
@@ -124,11 +170,15 @@ func queryMember[T any](n *wire.Node, query func(at []client.Option) (T, error))
 
 // readAllJournals merges the journals of all members into sink.
 func (q *recordQuery) readAllJournals(sink recordSink) (found foundRecords, err error) {
+	cursor, err := parseMergedCursor(q.s.String("cursor"))
+	if err != nil {
+		return found, err
+	}
 	members, err := listMembers(q.s, q.client, q.since)
 	if err != nil {
 		return found, err
 	}
-	journals, err := q.mergeMembers(members.Items, sink)
+	journals, err := q.mergeMembers(members.Items, cursor, sink)
 	if err != nil {
 		return found, err
 	}
@@ -142,19 +192,22 @@ func (q *recordQuery) readAllJournals(sink recordSink) (found foundRecords, err 
 	}
 	l := recordList{Position: members.Position, AsOf: members.AsOf, Warnings: slices.Concat(members.Warnings, warnings)}
 	count := 0
-	for _, j := range journals {
+	for i, j := range journals {
 		count += j.merged
+		if j.merged > 0 {
+			cursor[members.Items[i].Name] = fmt.Sprint(j.lastSeq)
+		}
 		l.Warnings = cmdutil.MergeWarnings(l.Warnings, j.list.Warnings)
 	}
 	if q.limit > 0 && count == q.limit {
-		l.Warnings = append(l.Warnings, limitWarning(q.limit))
+		l.Next = wire.Text(cursor.String())
 	}
 	return foundRecords{list: l, missing: missing}, nil
 }
 
 // mergeMembers returns a finished stream for each member. If a member fails halfway, and the sink can
 // be reset, it starts again without that member, so that the result has each journal whole or not at all.
-func (q *recordQuery) mergeMembers(members []wire.Node, sink recordSink) ([]*journalStream, error) {
+func (q *recordQuery) mergeMembers(members []wire.Node, cursor mergedCursor, sink recordSink) ([]*journalStream, error) {
 	journals := make([]*journalStream, len(members))
 	ctx := q.s.Context.Context
 	for {
@@ -164,7 +217,7 @@ func (q *recordQuery) mergeMembers(members []wire.Node, sink recordSink) ([]*jou
 				journals[i] = &journalStream{err: journals[i].err}
 				continue
 			}
-			journals[i] = &journalStream{read: q.nodeJournal(q.memberPages(&n))}
+			journals[i] = &journalStream{read: q.nodeJournal(q.memberPages(&n), cursor[n.Name])}
 			pending = append(pending, journals[i])
 		}
 		last, err := mergeJournals(ctx, pending, q.limit, sink.add)

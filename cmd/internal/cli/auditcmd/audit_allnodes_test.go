@@ -59,19 +59,22 @@ func TestAuditAllNodes(t *testing.T) {
 		{"list --since 1h", n1, n2, 0, "1 7 2 3", ""},
 		{"list --denied", n1, n2, 0, "7 3", "n0"},
 		{"list --denied", n1, n2, 0, "7 3", "failed authentication"},
-		{"list --denied --limit 1", n1, n2, 0, "7", "--limit 1"},
+		{"list --denied --limit 1", n1, n2, 0, "7", "--cursor n2:7"},
+		{"list --limit 2", n1, n2, 0, "1 7", "--cursor n1:1,n2:7"},
+		{"list --limit 1 --cursor n1:1", n1, n2, 0, "7", "--cursor n1:1,n2:7"},
+		{"list --cursor n1", n1, n2, 2, "", "--cursor"},
 		{"list", n1, down, 3, "1 2 3", "lacks the journal of n2"},
 		{"list", n1, denied, 3, "1 2 3", "lacks the journal of n2"},
 		{"list", n1, misrouted, 3, "1 2 3", `node "n1" responded`},
 		{"verify", n1, misrouted, 3, "", "lacks the journal of n2"},
 		{"list", denied, denied, 1, "", "chancery:"},
-		{"list --node n1", n1, n2, 2, "", "either"},
+		{"list --all-nodes --node n1", n1, n2, 2, "", "either"},
 		{"export", down, down, 3, "", "lacks the journal of n1, n2"},
 		{"verify", n1, n2, 0, "", "n0"},
 		{"verify", n1, down, 3, "", "n2"},
 		{"verify", journal(false), down, 5, "", "is broken"},
 	} {
-		got := clitest.Run(t, nodeList(t, tt.n1, tt.n2), "audit "+tt.line+" --all-nodes -o name")
+		got := clitest.Run(t, nodeList(t, tt.n1, tt.n2), "audit "+tt.line+" -o name")
 		stderrMatches := strings.Contains(got.Stderr, tt.stderr) && (got.Stderr == "") == (tt.stderr == "")
 		if got.Code != tt.code || strings.Join(strings.Fields(got.Stdout), " ") != tt.stdout || !stderrMatches {
 			t.Errorf("%s: got %+v, want %d, %q, %q", tt.line, got, tt.code, tt.stdout, tt.stderr)
@@ -118,8 +121,8 @@ func TestAuditByRequest(t *testing.T) {
 func TestAuditExportWarnsOnStderr(t *testing.T) {
 	node := journal(true, wire.AuditRecord{Seq: 1, Node: "n1"}, wire.AuditRecord{Seq: 2, Node: "n1"})
 	for format, lines := range map[string]int{"table": 1, "json": 1, "csv": 2} {
-		got := clitest.Run(t, node, "audit export --limit 1 -o "+format)
-		warned := strings.Contains(got.Stderr, "--all-nodes") && strings.Contains(got.Stderr, "--cursor")
+		got := clitest.Run(t, node, "audit export --all-nodes=false --limit 1 -o "+format)
+		warned := strings.Contains(got.Stderr, "only from the journal of n1") && strings.Contains(got.Stderr, "--cursor")
 		if got.Code != 0 || strings.Count(got.Stdout, "\n") != lines || !warned {
 			t.Errorf("%s: %+v", format, got)
 		}
@@ -171,4 +174,18 @@ func TestMissingJournalIsRetryable(t *testing.T) {
 
 func isRetryable(output string) bool {
 	return strings.Contains(strings.ReplaceAll(output, " ", ""), `"retryable":true`)
+}
+
+func TestOnlyNodeIsReadAtConfiguredAddress(t *testing.T) {
+	got := clitest.Run(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(wire.HeaderNode, "n1")
+		if r.URL.Path == wire.PathNodes {
+			clitest.Respond(w, wire.List[wire.Node]{Items: []wire.Node{{Name: "n1", Addrs: lifecycle.Addrs{API: "http://127.0.0.1:1"}}}})
+			return
+		}
+		journal(true, wire.AuditRecord{Seq: 7})(w, r)
+	}, "audit list -o name")
+	if got.Code != 0 || got.Stdout != "7\n" {
+		t.Errorf("got %+v", got)
+	}
 }

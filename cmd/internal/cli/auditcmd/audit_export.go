@@ -20,7 +20,7 @@ func newCmdAuditExport() *cmdutil.Command {
 		Description: `
 			The command writes records while it reads them, so an export may have any size. If it
 			fails, stdout may already have a part of a journal; the file of --out never does.`,
-		Examples: []string{"chancery audit export --all-nodes > audit.jsonl"},
+		Examples: []string{"chancery audit export > audit.jsonl"},
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.OutputFile("out", "write to a new `FILE`").DefaultText("stdout"),
 		}, journalFlags(), recordFlags()),

@@ -142,11 +142,11 @@ func TestExportWhenMemberFailsHalfway(t *testing.T) {
 func TestFailedExportLeavesNoFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	node := anyNode(&longJournal{node: "n1", size: 3500, failAfter: 2000})
-	got := clitest.Run(t, node, "audit export --out audit.jsonl")
+	got := clitest.Run(t, node, "audit export --node n1 --out audit.jsonl")
 	if files, err := os.ReadDir("."); got.Code != 1 || err != nil || len(files) > 0 {
 		t.Errorf("got %+v and the files %v (%v)", got, files, err)
 	}
-	if got := clitest.Run(t, node, "audit export"); got.Code != 1 || !strings.Contains(got.Stderr, "incomplete after 1000 records") {
+	if got := clitest.Run(t, node, "audit export --node n1"); got.Code != 1 || !strings.Contains(got.Stderr, "incomplete after 1000 records") {
 		t.Errorf("stdout: got exit code %d and %q", got.Code, got.Stderr)
 	}
 }

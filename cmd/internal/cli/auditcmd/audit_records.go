@@ -22,7 +22,7 @@ type recordList = wire.List[wire.AuditRecord]
 // foundRecords is the result of audit list and audit export, without the records.
 type foundRecords struct {
 	list    recordList
-	missing missingNodes // only with --all-nodes
+	missing missingNodes
 }
 
 // A recordSink receives the records of a result in order.
@@ -90,7 +90,7 @@ func (q *recordQuery) run(sink recordSink, showProgress bool) (found foundRecord
 		var j *journalStream
 		j, err = q.readJournal(q.dirJournal, sink)
 		found.list = j.list
-	case q.s.Bool("all-nodes"):
+	case readsAllNodes(q.s):
 		found, err = q.readAllJournals(sink)
 	default:
 		found.list, err = q.readNode(sink)
@@ -147,15 +147,15 @@ func (q *recordQuery) readNode(sink recordSink) (recordList, error) {
 			responder = page.Items[0].Node
 		}
 		return page, err
-	})
+	}, q.s.String("cursor"))
 	j, err := q.readJournal(read, sink)
 	l := j.list
 	if isAnyNode {
 		source := "no matching records on the node that responded"
 		if j.merged > 0 {
-			source = "from the journal of " + responder
+			source = "only from the journal of " + responder
 		}
-		l.Warnings = append(l.Warnings, source+"; to read another node's journal, add --node NAME, or --all-nodes for all")
+		l.Warnings = append(l.Warnings, source)
 	}
 	return l, err
 }
@@ -168,19 +168,14 @@ func requestFilter(s *cmdutil.Session) string {
 // A pageFunc requests one page of a node's journal.
 type pageFunc func(ctx context.Context, options []client.Option) (recordList, error)
 
-// nodeJournal returns the reader of a running node's journal. It applies --denied in the client, so
-// that it works with older nodes, and no request scans a whole journal. It also applies --request in
-// the client, for nodes that lack that filter.
-func (q *recordQuery) nodeJournal(request pageFunc) journalFunc {
-	request, cursor := q.withTimeout(request), q.s.String("cursor")
-	if !q.denied && q.request == "" && (q.limit > 0 || cursor != "") {
-		return func(ctx context.Context, each recordFunc) (recordList, error) {
-			page, err := request(ctx, slices.Concat(q.filters, []client.Option{client.Page(q.limit, cursor)}))
-			if err != nil {
-				return recordList{}, err
-			}
-			return recordList{Next: page.Next, Position: page.Position, AsOf: page.AsOf, Warnings: page.Warnings}, each(page.Items)
-		}
+// nodeJournal returns the reader of a running node's journal, from a cursor on. It applies --denied in the
+// client, so that it works with older nodes, and no request scans a whole journal. It also applies --request
+// in the client, for nodes that lack that filter.
+func (q *recordQuery) nodeJournal(request pageFunc, cursor string) journalFunc {
+	request = q.withTimeout(request)
+	pageSize := wire.MaxListLimit
+	if !q.denied && q.request == "" && q.limit > 0 {
+		pageSize = min(pageSize, q.limit)
 	}
 	return func(ctx context.Context, each recordFunc) (found recordList, _ error) {
 		var byRequest []client.Option
@@ -189,7 +184,7 @@ func (q *recordQuery) nodeJournal(request pageFunc) journalFunc {
 		}
 		selected := &selection{denied: q.denied, request: q.request, limit: q.limit}
 		for {
-			page, err := request(ctx, slices.Concat(q.filters, byRequest, []client.Option{client.Page(wire.MaxListLimit, cursor)}))
+			page, err := request(ctx, slices.Concat(q.filters, byRequest, []client.Option{client.Page(pageSize, cursor)}))
 			if byRequest != nil && wire.CodeOf(err) == wire.Invalid { // if another filter is invalid, the retry fails too
 				byRequest = nil
 				continue
@@ -200,11 +195,15 @@ func (q *recordQuery) nodeJournal(request pageFunc) journalFunc {
 			q.progress.add(len(page.Items))
 			found.Position, found.AsOf = page.Position, page.AsOf
 			found.Warnings = cmdutil.MergeWarnings(found.Warnings, page.Warnings)
-			for _, r := range page.Items {
-				if selected.add(r) {
-					found.Next = wire.Text(fmt.Sprint(selected.held[len(selected.held)-1].Seq)) // a journal's cursor is a sequence number
-					return found, each(selected.held)
+			for i, r := range page.Items {
+				if !selected.add(r) {
+					continue
 				}
+				last := selected.held[len(selected.held)-1]
+				if endsJournal := last.Seq == r.Seq && i == len(page.Items)-1 && page.Next == ""; !endsJournal {
+					found.Next = wire.Text(fmt.Sprint(last.Seq)) // a journal's cursor is a sequence number
+				}
+				return found, each(selected.held)
 			}
 			if cursor = string(page.Next); cursor == "" {
 				return found, each(selected.held)

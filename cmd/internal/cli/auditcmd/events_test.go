@@ -41,7 +41,7 @@ func TestRunReadsOneJournal(t *testing.T) {
 		default:
 			clitest.Respond(w, wire.List[wire.AuditRecord]{Items: []wire.AuditRecord{{Seq: 9, Node: "n2", Kind: "sign"}}})
 		}
-	}, "audit export")
+	}, "audit export --all-nodes=false")
 	if strings.Contains(got.Stdout, "n2") || strings.Count(got.Stdout, `"n1"`) != 2 {
 		t.Errorf("%+v", got)
 	}

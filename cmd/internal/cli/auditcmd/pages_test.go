@@ -52,8 +52,8 @@ func TestPagesDoNotChangeOutput(t *testing.T) {
 		"log list":            listPages(entries),
 		"log list --kind key": listPages(entries),
 		"cert list":           listPages(certificates),
-		"report signatures ci --all": func(start, end int, next wire.Text) any {
-			return wire.SignatureReport{Items: uses[start:end], Next: next, OpenUses: uses[:1], Callers: []wire.CallerCount{{Caller: "ci"}}}
+		"report signatures ci": func(start, end int, next wire.Text) any {
+			return wire.SignatureReport{Complete: true, Items: uses[start:end], Next: next, OpenUses: uses[:1], Callers: []wire.CallerCount{{Caller: "ci"}}}
 		},
 	} {
 		for _, format := range output.Formats {

@@ -67,7 +67,9 @@ func printOldKeys(s *cmdutil.Session, keys wire.OldKeys) error {
 		v.AddRow(k.Serial, k.Serial, k.Name, k.Requester, k.Profile, output.Time(k.KeySince), output.Time(k.NotAfter), k.MaxKeyLifetime.String())
 	}
 	if keys.Count > len(keys.Items) {
-		s.Notef("showing the oldest %d of %d keys", len(keys.Items), keys.Count)
+		return errors.Join(s.Print(v), &cmdutil.Error{
+			Cause:     cmdutil.CheckFailedf("the report is not complete: it lists the oldest %d of %d keys", len(keys.Items), keys.Count),
+			ErrorInfo: cmdutil.ErrorInfo{Hint: "replace these keys, and then run the command again"}})
 	}
 	return s.Print(v)
 }

@@ -1,6 +1,8 @@
 package auditcmd
 
 import (
+	"cmp"
+	"fmt"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/audit"
@@ -12,18 +14,20 @@ import (
 
 func newCmdReportSignatures() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:        "signatures",
-		Args:        "NAME",
-		Summary:     "list a key's signatures from every node's audit journal",
-		Description: "The report warns if a node's journal is unavailable or incomplete.",
-		Examples:    []string{"chancery report signatures ci --since 36h --all"},
+		Name:    "signatures",
+		Args:    "NAME",
+		Summary: "list a key's signatures from every node's audit journal",
+		Description: `
+			If a node's journal is unavailable, or does not cover the whole time range, the command
+			lists what it has found, and exits with code 5.`,
+		Examples: []string{"chancery report signatures ci --since 36h"},
 		Flags: []cmdutil.Flag{
 			sinceFlag().Query(wire.QuerySince),
 			untilFlag().Query(wire.QueryUntil),
 			cmdutil.Uint64("version", "filter by key version `N`").Query(wire.QueryVersion),
 			cmdutil.String("kid", "filter by the key ID `KID`; the first 8 characters are enough").Query(wire.QueryKID),
-			cmdutil.Bool("all", "fetch all pages instead of only the first"),
-			cmdutil.Bool("require-complete", "exit with code 5 if the report may be missing signatures"),
+			cmdutil.Bool("all", "fetch all pages instead of only the first").DefaultText("true, unless you pass --limit or --cursor"),
+			cmdutil.Bool("require-complete", "exit with code 5 if the report may be missing signatures").DefaultText("true"),
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},
@@ -41,7 +45,15 @@ func reportSignatures(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	r, err := c.Signatures(s.Ctx, s.Arg(0), append(filters, client.Page(s.Int("limit"), s.String("cursor")))...)
+	limit, cursor := s.Int("limit"), s.String("cursor")
+	readsAll := limit == 0 && cursor == ""
+	if s.IsSet("all") {
+		readsAll = s.Bool("all")
+	}
+	if readsAll {
+		limit = cmp.Or(limit, wire.MaxListLimit)
+	}
+	r, err := c.Signatures(s.Ctx, s.Arg(0), append(filters, client.Page(limit, cursor))...)
 	if err != nil {
 		return err
 	}
@@ -57,30 +69,38 @@ func reportSignatures(s *cmdutil.Session) error {
 		if err := printer.Add(page.Items); err != nil {
 			return err
 		}
-		if r.Next = page.Next; r.Next == "" || !s.Bool("all") {
+		if r.Next = page.Next; r.Next == "" || !readsAll {
 			break
 		}
-		if page, err = c.Signatures(s.Ctx, s.Arg(0), append(filters, client.Page(s.Int("limit"), string(r.Next)))...); err != nil {
+		if page, err = c.Signatures(s.Ctx, s.Arg(0), append(filters, client.Page(limit, string(r.Next)))...); err != nil {
 			return err
 		}
 		addSilent(r, page)
 	}
+	gaps := reportGaps(r)
 	shown = *r
+	shown.Complete = r.Complete && len(gaps) == 0 && cursor == "" && r.Next == ""
 	if err := printer.Print(wire.List[wire.SignatureUse]{Next: r.Next}); err != nil {
 		return err
 	}
 	completeness(s, r)
-	if s.Bool("require-complete") && !r.Complete {
-		return cmdutil.CheckFailedf("the report is not complete: %s", strings.Join(incompleteNodes(r), "; "))
+	required := !s.IsSet("require-complete") || s.Bool("require-complete")
+	if required && (!r.Complete || len(gaps) > 0) {
+		return &cmdutil.Error{Cause: cmdutil.CheckFailedf("the report is not complete: %s", strings.Join(gaps, "; ")),
+			ErrorInfo: cmdutil.ErrorInfo{Hint: "check the nodes with chancery status, or narrow the range with --since and --until"}}
 	}
 	return nil
 }
 
-func incompleteNodes(r *wire.SignatureReport) (reasons []string) {
+// reportGaps describes what a report lacks, other than its remaining pages.
+func reportGaps(r *wire.SignatureReport) (reasons []string) {
 	for _, n := range r.Nodes {
 		if n.State != wire.LedgerComplete {
 			reasons = append(reasons, n.Node+": "+string(n.Why))
 		}
+	}
+	if listed := uint64(len(r.OpenUses)); r.Open > listed {
+		reasons = append(reasons, fmt.Sprintf("it omits %d uses without a known outcome", r.Open-listed))
 	}
 	return reasons
 }

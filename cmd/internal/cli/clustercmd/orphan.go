@@ -44,14 +44,15 @@ func orphans(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	all, silent := wire.List[wire.Orphan]{Items: []wire.Orphan{}}, 0
+	all := wire.List[wire.Orphan]{Items: []wire.Orphan{}}
+	var missing []string
 	for _, n := range nodes {
 		l, err := c.Orphans(s.Ctx, n.Name, client.At(n.Addrs.API))
 		switch {
 		case err != nil && len(nodes) == 1:
 			return err
 		case err != nil:
-			silent++
+			missing = append(missing, n.Name)
 			all.Warnings = append(all.Warnings, fmt.Sprintf("cannot list the key store of %s: %v", n.Name, err))
 			continue
 		}
@@ -59,10 +60,15 @@ func orphans(s *cmdutil.Session) error {
 		all.Warnings = cmdutil.MergeWarnings(all.Warnings, l.Warnings)
 	}
 	s.Warn(all.Warnings)
-	if silent == len(nodes) {
+	if len(missing) == len(nodes) {
 		return fmt.Errorf("cannot list the key store of any node: chancery status")
 	}
-	return s.Print(output.OrphansView(all))
+	if err := s.Print(output.OrphansView(all)); err != nil || len(missing) == 0 {
+		return err
+	}
+	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "unavailable", Exit: cmdutil.ExitUnavailable, Retryable: true,
+		Message: "the result is incomplete: it lacks the key store of " + output.List(missing),
+		Hint:    "check the nodes with chancery status, or select one: chancery node orphans NAME"}}
 }
 
 // nodesToSearch returns the nodes to look at: the one that was named, or all members.

@@ -2,6 +2,7 @@ package consumercmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 
@@ -36,16 +37,27 @@ func newCmdConsumerList() *cmdutil.Command {
 	}
 }
 
+// readConsumers reads the pages that the flags select.
+func readConsumers(s *cmdutil.Session) (*wire.ConsumerList, error) {
+	shadow := []wire.ShadowConsumer{}
+	l, err := cmdutil.ListAll(s, func(c *client.Client, ctx context.Context, o ...client.Option) (wire.List[wire.ConsumerView], error) {
+		page, err := c.Consumers(ctx, o...)
+		if err != nil {
+			return wire.List[wire.ConsumerView]{}, err
+		}
+		if len(shadow) == 0 { // they are not paged
+			shadow = append(shadow, page.Shadow...)
+		}
+		return wire.List[wire.ConsumerView]{Items: page.Items, Next: page.Next, Position: page.Position, AsOf: page.AsOf, Warnings: page.Warnings}, nil
+	}, client.Query(wire.QueryKey, s.String("key")))
+	return &wire.ConsumerList{Items: l.Items, Next: l.Next, Shadow: shadow, Position: l.Position, AsOf: l.AsOf, Warnings: l.Warnings}, err
+}
+
 func listConsumers(s *cmdutil.Session) error {
-	limit := s.Int("limit")
-	if limit <= 0 {
-		limit = wire.MaxListLimit
-	}
-	l, err := cmdutil.Call(s, (*client.Client).Consumers, client.Page(limit, s.String("cursor")), client.Query(wire.QueryKey, s.String("key")))
+	l, err := readConsumers(s)
 	if err != nil {
 		return err
 	}
-	s.Warn(l.Warnings)
 	v := output.View{Value: l, Header: []string{"CONSUMER", "CLASS", "OWNER", "KEY", "HAVE", "EXPECT", "STATE", "LAST SEEN", "TRUST"}}
 	for _, x := range l.Items {
 		v.Names = append(v.Names, x.Name)

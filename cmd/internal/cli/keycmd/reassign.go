@@ -78,7 +78,7 @@ func runKeyReassign(s *cmdutil.Session) error {
 		s.WarnAlways(similar)
 		return wire.Errorf(wire.NotFound, "no key that you can read has the owner %q", from).WithHint("chancery key list")
 	}
-	proposals, err := cmdutil.Call(s, (*client.Client).Proposals, client.Page(wire.MaxListLimit, ""))
+	proposals, err := cmdutil.ListAll(s, (*client.Client).Proposals)
 	if err != nil && wire.CodeOf(err) != wire.Denied {
 		return err
 	}
