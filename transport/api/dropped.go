@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/sample"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -45,6 +46,29 @@ func (t *crlTracker) revokedCertificates(v *state.View) (revoked health.Revocati
 func (t *crlTracker) confirmed(v *state.View) bool {
 	revoked, known := descriptions[t.kind].revokes(t, v)
 	return known && len(revoked.Unconfirmed(v)) == 0
+}
+
+// lacksVerifiers reports whether a request has revoked something that no required consumer verifies.
+func (c *call) lacksVerifiers(kind command.Kind, stored *state.Operation) bool {
+	v, t := c.snap.View, c.trackerOf(kind, stored)
+	if t == nil || descriptions[kind].revokes == nil {
+		return false
+	}
+	revoked, known := descriptions[kind].revokes(t, v)
+	_, required, _ := revoked.Machines(v)
+	return known && !required
+}
+
+// trackerOf returns the tracker of a remembered request, or nil if its proposal has not been executed.
+func (c *call) trackerOf(kind command.Kind, stored *state.Operation) *crlTracker {
+	t := &crlTracker{call: c, kind: kind, outcome: stored.Outcome, requestID: stored.RequestID, at: stored.At}
+	if p := authority.ProposalOf(c.snap.View, t.outcome); p != nil {
+		if p.Status != lifecycle.ProposalExecuted {
+			return nil
+		}
+		t.outcome, t.at = authority.Executed(p), p.EndedAt
+	}
+	return t
 }
 
 // awaitConfirmed holds the request until the revocation is confirmed, its time is up or the node stops.

@@ -136,6 +136,9 @@ func (c *call) showOperation() (any, error) {
 		return c.showTested(kind, op)
 	case level != authority.Approved && !slices.Contains(waitLevels(kind), level):
 		return nil, wire.Errorf(wire.Invalid, "wait: %q is not a level of %q, which are %v", level, titleOf(kind), waitLevels(kind))
+	case level == authority.Confirmed && c.lacksVerifiers(kind, op):
+		return nil, wire.Errorf(wire.IllegalTransition, "the revocation is in force, but cannot be confirmed: no required verifier is registered for what it revoked").
+			WithHint("check the verifiers yourself, or register them with chancery consumer register")
 	default:
 		v, reached := c.awaitLevel(kind, op.Outcome, op.RequestID, level)
 		if c.snap.View = v; !reached {

@@ -5,9 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -19,12 +17,9 @@ const testedPollInterval = 200 * time.Millisecond
 // showTested holds the request until every machine of the required consumers is tested, its time is up or
 // the node stops. It fails if a machine cannot be tested.
 func (c *call) showTested(kind command.Kind, stored *state.Operation) (*wire.Operation, error) {
-	t := &crlTracker{call: c, kind: kind, outcome: stored.Outcome, requestID: stored.RequestID, at: stored.At}
-	if p := authority.ProposalOf(c.snap.View, t.outcome); p != nil {
-		if p.Status != lifecycle.ProposalExecuted {
-			return c.rememberedOperation(c.snap.View, stored)
-		}
-		t.outcome, t.at = authority.Executed(p), p.EndedAt
+	t := c.trackerOf(kind, stored)
+	if t == nil {
+		return c.rememberedOperation(c.snap.View, stored)
 	}
 	revoked, known := descriptions[kind].revokes(t, c.snap.View)
 	if !known {
