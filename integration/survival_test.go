@@ -131,6 +131,7 @@ func TestSurvivalStatusOfDefaultCustody(t *testing.T) {
 	const renew = `CHANCERY_CERT= CHANCERY_CERT_KEY= chancery cert renew %[1]s.pem --key-file %[1]s.key --renew-at 2/3 --ttl 89d --addr https://%[2]s`
 	s.destroy(lost)
 	s.expect("no running node can sign the CRL", `chancery cert revoke revoked.pem --reason keyCompromise`)
+	s.expect("exit code 3", `chancery cert revoke revoked.pem --reason keyCompromise || echo "exit code $?"`)
 	s.wantCritical("revocation_unpublished corp")
 	s.checkNginx(root, map[string]string{"revoked": nginxAccepts})
 

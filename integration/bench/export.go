@@ -64,7 +64,7 @@ func (b *bench) auditExport() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.stop()) }()
-	for _, line := range []string{"audit export --all-nodes", "audit list --all-nodes", "audit list --all-nodes -o json"} {
+	for _, line := range []string{"audit export", "audit list", "audit list -o json"} {
 		if err := withBinary.measureCommand(line, c.adminEnv(), strings.Fields(line), *exportRecords); err != nil {
 			return err
 		}

@@ -167,7 +167,7 @@ func TestRevokedCAIsPublishedByItsParent(t *testing.T) {
 	c := newPKICluster(t)
 	c.stop(0)
 	op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "corp"), `{"node": "node2", "reason": "keyCompromise"}`))
-	if op.Has(wire.Published) || !op.Published.Blocked {
+	if op.Has(wire.Published) || !op.Published.Blocked || op.Published.External {
 		t.Errorf("published = %+v without the root's node", op.Published)
 	}
 	c.signCRLs()
@@ -178,6 +178,24 @@ func TestRevokedCAIsPublishedByItsParent(t *testing.T) {
 	c.down.Clear()
 	c.signCRLs()
 	c.wantPublication(op, true, false)
+}
+
+func TestCABelowRevokedRootAwaitsNoCRL(t *testing.T) {
+	c := newPKICluster(t)
+	get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "root"), `{"reason": "keyCompromise"}`))
+	op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "corp"), `{"reason": "keyCompromise"}`))
+	if op.AwaitsCRL() && !op.Published.External {
+		t.Errorf("published = %+v, want no wait for a CRL that the root will never sign", op.Published)
+	}
+}
+
+func TestConfirmationNeedsVerifier(t *testing.T) {
+	c := newPKICluster(t)
+	certificate := c.revoke(c.pki.Issue(1, "a.test"))
+	key := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "corp"), `{"reason": "keyCompromise"}`))
+	for _, op := range []wire.Operation{certificate, key} {
+		refused(t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed", nil), wire.IllegalTransition)
+	}
 }
 
 func TestStatusWithoutTheRootsNode(t *testing.T) {

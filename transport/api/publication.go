@@ -48,6 +48,21 @@ type publication struct {
 
 func (p *publication) complete() bool { return len(p.pending)+len(p.external) == 0 && !p.importing }
 
+// isExternal reports whether this cluster will never sign any of the CRLs that p waits for.
+func (p *publication) isExternal(h health.Cluster) bool {
+	return !p.importing && !slices.ContainsFunc(p.pending, func(ca *lifecycle.CACert) bool { return !isRevokedChain(h, ca) })
+}
+
+// isRevokedChain reports whether ca and every CA of this cluster above it are revoked, and sign no CRL.
+func isRevokedChain(h health.Cluster, ca *lifecycle.CACert) bool {
+	for _, link := range health.Chain(h.View, ca) {
+		if h.DistrustedAt(link) == 0 || !h.CRL(link).Blocked() {
+			return false
+		}
+	}
+	return true
+}
+
 // add makes p wait for other too.
 func (p *publication) add(other publication) {
 	p.at = max(p.at, other.at)
@@ -98,6 +113,9 @@ func listedAt(h health.Cluster, link state.CALink) (at lifecycle.Instant) {
 func certPublication(h health.Cluster, o state.Outcome, kids map[string]bool) publication {
 	var p publication
 	for _, ca := range h.View.CACerts(o.Key) {
+		if h.Now > h.View.RevocationDataUntil(ca) { // it has expired, and signs no more CRLs
+			continue
+		}
 		if h.View.CertTally(ca.KID).LastRealChange() >= o.Index && (len(kids) == 0 || kids[ca.KID]) {
 			p.require(h, ca, o.Index)
 		}
@@ -266,6 +284,7 @@ func (c *call) describePublication(op *wire.Operation, v *state.View, tracker *c
 	} else {
 		markPending(op)
 		op.Published.Blocked = blocked
+		op.Published.External = blocked && p.isExternal(c.liveHealth(v))
 	}
 }
 

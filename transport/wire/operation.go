@@ -116,6 +116,10 @@ type PublishedAt struct {
 
 	Pending bool `json:"pending,omitempty"` // a CRL of the responding node lacks the change, and At is null
 	Blocked bool `json:"blocked,omitempty"` // no running node can sign that CRL; see the warnings
+
+	// External is set with Pending and Blocked if the rest must happen outside this cluster: a ceremony or an
+	// external CA signs the remaining CRLs, or verifiers remove a revoked root.
+	External bool `json:"external,omitempty"`
 }
 
 // How the right ended on a node, or that the node may still have it.

@@ -118,8 +118,8 @@ func runDeliver(s *cmdutil.Session) (err error) {
 	if err := d.recordKit(rootRejected); err != nil {
 		d.result.Warnings = append(d.result.Warnings, "the cluster has not recorded this kit: "+err.Error())
 	}
-	d.awaitIssuers()
-	return d.print()
+	unusable := d.awaitIssuers()
+	return errors.Join(d.print(), unusable)
 }
 
 // recordKit replaces the recorded kit only with one that an admin has given access to the cluster. A
@@ -354,15 +354,19 @@ func (d *delivery) sendCopy(c kit.WrappedCopy) (itemStatus, error) {
 	return delivered, changeError(d.conn.DeliverEnvelopes(d.s.Ctx, c.Key, envelopes, d.changeOptions()...))
 }
 
-// awaitIssuers waits until the running nodes can issue and serve CRLs. The delivery has succeeded by
-// then, so a timeout is only a warning.
-func (d *delivery) awaitIssuers() {
+// awaitIssuers waits until the running nodes can issue and serve CRLs.
+func (d *delivery) awaitIssuers() error {
+	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(d.changed)) {
 		custody.ExtendTimeout(d.s)
-		if err := operation.AwaitIssuer(d.s, name); err != nil {
-			d.result.Warnings = append(d.result.Warnings, fmt.Sprintf("issuer %s may not be usable yet: %v; run chancery status", name, err))
+		warnings, err := operation.AwaitIssuer(d.s, name)
+		d.result.Warnings = append(d.result.Warnings, warnings...)
+		if err != nil {
+			errs = append(errs, &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: "chancery key wait " + name,
+				Message: fmt.Sprintf("the items for issuer %s are delivered, but it is not usable yet: %v", name, err)}})
 		}
 	}
+	return errors.Join(errs...)
 }
 
 // summary counts the items that were delivered, above a table with the status of each.

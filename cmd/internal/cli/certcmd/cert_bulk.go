@@ -52,7 +52,8 @@ type bulk struct {
 	AlsoRevoked      []string `json:"also_revoked,omitempty"`
 	AlsoRevokedCount int      `json:"also_revoked_count,omitempty"`
 
-	others alsoRevoked
+	others  alsoRevoked
+	earlier earlierRevocations
 	stopped
 
 	serials   map[string][]string // by issuer
@@ -77,6 +78,7 @@ func (b *bulk) add(c *wire.Certificate) {
 	if !c.Unrevoked() && (c.Status != wire.CertificateOnHold || b.reason == lifecycle.CertificateHold) {
 		b.Skipped[c.Status]++
 		b.noteEnded(c)
+		b.earlier.add(c)
 		return
 	}
 	b.include(c)
@@ -331,6 +333,7 @@ func filtered(s *cmdutil.Session, c *client.Client, b *bulk) error {
 	}
 	progress := s.StartProgress("finding certificates")
 	defer progress.Stop()
+	b.earlier.filters = append(b.earlier.filters, opts)
 	statuses := []string{wire.CertificateUnrevoked, wire.CertificateOnHold}
 	if filtersReportKeys(s, b.reason) {
 		statuses = append(statuses, wire.Revoked)
@@ -439,11 +442,12 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 				b.Warnings = append(b.Warnings, w)
 			}
 		}
-		if err != nil || len(op.Warnings) > 0 && op.AwaitsCRL() {
+		if err != nil {
 			return errors.Join(waiting, err)
 		}
 	}
-	return waiting
+	progress.Stop()
+	return errors.Join(waiting, b.earlier.await(s))
 }
 
 // batchID derives the request id of a batch from the command's, so that repeating the command

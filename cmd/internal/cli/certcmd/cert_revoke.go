@@ -2,6 +2,7 @@ package certcmd
 
 import (
 	"slices"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -21,7 +22,11 @@ func finishNaming(s *cmdutil.Session, sel selection, op *wire.Operation, err err
 	if s.IsText() && !op.Plan && !op.AwaitsCRL() && sel.hasSSH() {
 		operation.ReadVerifiers(s, op)
 	}
-	return operation.PrintAfterCRL(s, op, func(op *wire.Operation) output.View {
+	await := operation.AwaitCRL
+	if sel.isDismissedBy(op) { // its CA's holder may be gone for good
+		await = operation.AwaitSignableCRL
+	}
+	view := func(op *wire.Operation) output.View {
 		v := operation.Result(s, op)
 		sel.completeSummary(v.Summary, op)
 		sel.describe(&v, op.Key)
@@ -33,8 +38,18 @@ func finishNaming(s *cmdutil.Session, sel selection, op *wire.Operation, err err
 			revokedPairs(&v, &c)
 		}
 		return v
-	})
+	}
+	return operation.PrintOutcome(s, op, view, await(s, op))
 }
+
+// isDismissedBy reports whether op is a routine revocation of nothing but expired certificates.
+func (sel selection) isDismissedBy(op *wire.Operation) bool {
+	isRoutine := op.Reason != "" && !op.Reason.IsCompromise()
+	coversOthers := op.AlsoRevokedCount+len(sel.untracked) > 0
+	return isRoutine && !coversOthers && !slices.ContainsFunc(sel.rows, isUnexpired)
+}
+
+func isUnexpired(c *wire.Certificate) bool { return !c.NotAfter.Time().Before(time.Now()) }
 
 // revokedPairs says what still uses a compromised public key.
 func revokedPairs(v *output.View, c *wire.RevokedCertificate) {
@@ -63,8 +78,8 @@ func newCmdCertRevoke() *cmdutil.Command {
 			certificate stops logging in, unless the last admin needs it.
 
 			The command waits until the nodes serve a CRL that lists the revoked certificates. If no
-			running node can sign the CRL, the command prints a warning and succeeds. With
-			--wait=published, it keeps waiting instead, and fails when --timeout expires.
+			running node can sign the CRL, the certificates are revoked, but the exit code is 3. Run
+			the command again to continue waiting.
 
 			The cluster may have no record of a certificate that its CA issued, for example after a
 			restore. To revoke such a certificate, pass its FILE as an argument. This requires the
@@ -137,6 +152,9 @@ func revokeCerts(s *cmdutil.Session) error {
 	// --ca-cert or --profile ca.
 	in.CA = sel.hasCA()
 	op, err := sendRevocation(s, c, in)
+	if wire.CodeOf(err) == wire.CertificateRevoked && sel.isRevokedFor(reason) {
+		return finishRepeated(s, sel)
+	}
 	return finishNaming(s, sel, op, err)
 }
 

@@ -17,7 +17,7 @@ func TestListShowsPassedDeadline(t *testing.T) {
 }
 
 func TestRevokeWithoutCRLSigner(t *testing.T) {
-	cert := wire.Certificate{Serial: "01" + strings.Repeat("a", 38), Issuer: "corp", Status: wire.Good}
+	cert := wire.Certificate{Serial: "01" + strings.Repeat("a", 38), Issuer: "corp", Status: wire.Good, NotAfter: 4e12}
 	node := func(w http.ResponseWriter, r *http.Request) {
 		op := wire.Operation{RequestID: "id", Reached: wire.Committed, Complete: true, Published: &wire.PublishedAt{Pending: true}}
 		switch {
@@ -34,11 +34,12 @@ func TestRevokeWithoutCRLSigner(t *testing.T) {
 	}
 	for _, selection := range []string{cert.Serial, "--all --yes"} {
 		line := "cert revoke --reason superseded " + selection
-		if got := clitest.Run(t, node, line); got.Code != 0 || !strings.Contains(got.Stdout, "n3 is unreachable") || strings.Contains(got.Stdout, "published") {
-			t.Errorf("%s: got %+v, want success with a warning", line, got)
+		got := clitest.RunUntilTimeout(t, node, line)
+		if got.Code != 3 || !strings.Contains(got.Stdout, "n3 is unreachable") || !strings.Contains(got.Stderr, "is committed, but is not on a CRL yet") {
+			t.Errorf("%s: got %+v, want exit code 3 and the cause", line, got)
 		}
-		if got := clitest.Run(t, node, line+" --wait published --timeout 300ms"); got.Code == 0 {
-			t.Errorf("%s --wait published: got %+v, want a failure", line, got)
+		if got := clitest.Run(t, node, line+" --wait committed"); got.Code != 0 {
+			t.Errorf("%s --wait committed: got %+v, want success", line, got)
 		}
 	}
 }

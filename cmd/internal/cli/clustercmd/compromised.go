@@ -28,6 +28,8 @@ func compromisedFlags() []cmdutil.Flag {
 // signs each change. Every action follows from the cluster's state, so a rerun continues where an
 // interrupted run stopped.
 type incident struct {
+	unpublished error // of the first change that did not reach a CRL in time
+
 	s     *cmdutil.Session
 	c     *client.Client
 	since wire.Time
@@ -119,7 +121,7 @@ func (in *incident) respond(report *incidentReport) (first error) {
 	if readErr == nil {
 		report.Remaining = byUrgency(own, final.Steps)
 	}
-	return cmp.Or(first, err, readErr)
+	return cmp.Or(first, err, readErr, in.unpublished)
 }
 
 func (in *incident) perform(a action, report *incidentReport) error {

@@ -273,8 +273,8 @@ func (in *incident) await(op *wire.Operation, err error) (warnings []string, _ e
 			return nil, err
 		}
 	}
-	if op.AwaitsCRL() {
-		err = operation.AwaitCRL(in.s, op)
+	if op.AwaitsCRL() { // a late CRL must not keep the action from its next step
+		in.unpublished = cmp.Or(in.unpublished, operation.AwaitSignableCRL(in.s, op))
 	}
-	return op.Warnings, err
+	return op.Warnings, nil
 }

@@ -25,7 +25,8 @@ func newCmdNodeReprovision() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.RevocationReasonFlag().DefaultText(string(lifecycle.CessationOfOperation)),
 			cmdutil.Bool("all", "replace all of the node's key pairs, including those not reported as lost"),
-			cmdutil.Enum("wait", "wait until the new key versions reach `STAGE`", operation.Published, operation.Active),
+			cmdutil.Enum("wait", "wait until the new key versions reach `STAGE`", wire.Committed, operation.Published, operation.Active).
+				Default(string(operation.Published)),
 			cmdutil.CommentFlag(),
 			cmdutil.YesFlag(),
 		},
@@ -67,17 +68,36 @@ func reprovisionNode(s *cmdutil.Session) error {
 		v.AddField("next", n)
 	}
 	v.Summary = reprovisionSummary(s, r)
-	stage := operation.Stage(s.String("wait"))
-	if err := s.Print(v); err != nil || r.Plan || stage == "" {
+	if err := s.Print(v); err != nil || r.Plan || s.String("wait") == wire.Committed {
 		return err
 	}
+	if err := awaitReprovisioned(s, r); err != nil {
+		return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Message: fmt.Sprintf("the key pairs of %s are revoked, but the command has not finished: %v", r.Node, err)}}
+	}
+	return nil
+}
+
+// awaitReprovisioned waits until the new versions reach the stage in --wait. It fails unless every node
+// has stopped using the old key pairs.
+func awaitReprovisioned(s *cmdutil.Session, r *wire.Reprovisioned) error {
 	for _, k := range r.Keys {
 		if k.NewVersion == 0 {
 			continue
 		}
-		if _, err := operation.AwaitVersion(s, k.Key, k.NewVersion, stage); err != nil {
+		s.RestartTimeout()
+		var err error
+		if s.IsSet("wait") {
+			_, err = operation.AwaitVersion(s, k.Key, k.NewVersion, operation.Stage(s.String("wait")))
+		} else {
+			err = operation.AwaitNewVersion(s, k.Key, k.NewVersion)
+		}
+		if err != nil {
 			return err
 		}
+	}
+	if !r.Fenced {
+		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "wait_timed_out", Exit: cmdutil.ExitUnavailable,
+			Message: "not every node has confirmed that it enforces the revocation", Hint: "chancery status --watch"}}
 	}
 	return nil
 }

@@ -94,10 +94,7 @@ func newCmdProfileSet() *cmdutil.Command {
 			With --store=false, the profile's certificates are recorded only in the audit journal of
 			the node that issues them. Issuing is faster and uses less disk space, but you need a
 			certificate's file to revoke it. If you pass --store without --file, the profile keeps
-			all its other settings.
-
-			If you pass --store or --store=false, the command waits until every node enforces the
-			change. To return sooner, pass --wait=committed.`,
+			all its other settings.`,
 		Examples: []string{
 			"chancery profile show server -o toml > web.toml",
 			"chancery profile set web --file web.toml",
@@ -107,7 +104,7 @@ func newCmdProfileSet() *cmdutil.Command {
 			profileFileFlag(),
 			cmdutil.Bool("store", "store the profile's certificates in the cluster").DefaultText("the value in --file, otherwise true"),
 			cmdutil.ProposalCommentFlag(),
-			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
+			operation.FenceOrApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.ProfileNames},
@@ -128,12 +125,7 @@ func runProfileSet(s *cmdutil.Session) error {
 	if err := completeProfile(s, s.Arg(0), &terms); err != nil {
 		return err
 	}
-	level := s.String("wait")
-	if s.IsSet("store") && !s.IsSet("wait") {
-		// Until the fence, a node may still issue unstored certificates.
-		level = wire.Fenced
-	}
-	return operation.Run(s, level, cmdutil.WithName(s, (*client.Client).SetProfile, wire.SetProfile{Terms: terms, Comment: s.String("comment")}), opts...)
+	return operation.RunAndWait(s, cmdutil.WithName(s, (*client.Client).SetProfile, wire.SetProfile{Terms: terms, Comment: s.String("comment")}), opts...)
 }
 
 // baseProfile returns the settings in --file, or the profile's current settings with the option
@@ -179,7 +171,7 @@ func newCmdProfileDrop() *cmdutil.Command {
 		Examples:    []string{"chancery profile drop web"},
 		Flags: []cmdutil.Flag{
 			cmdutil.ProposalCommentFlag(),
-			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
+			operation.FenceOrApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.ProfileNames},

@@ -23,7 +23,9 @@ func newCmdKeyRotate() *cmdutil.Command {
 		Summary: "create the next version of a key",
 		Description: `
 			The new version is published first, so that verifiers can load it. It starts signing
-			after a delay, which is set by the "lead" field of the key's policy.
+			after a delay, which is set by the "lead" field of the key's policy. The command
+			returns when the version is published, or with a warning if the rotation is paused or
+			waits for a consumer to prove a new algorithm.
 
 			To give every node the same key pair from now on, pass --custody=shared. To change the
 			--escrow or --node settings of a key that is already shared, pass --custody=shared with
@@ -42,7 +44,7 @@ func newCmdKeyRotate() *cmdutil.Command {
 			cmdutil.Bool("from-keystores",
 				"recover a key version from the nodes' HSMs, after you restore a backup that lacks it"),
 			cmdutil.CommentFlag(),
-			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
+			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Published),
 			operation.BreakGlassFlag(),
 			cmdutil.Enum("custody", "store the private keys of new versions according to `MODE`", lifecycle.Shared).
 				Explain(map[string]string{string(lifecycle.Shared): "the same key pair on every node"}),
@@ -58,7 +60,6 @@ func newCmdKeyRotate() *cmdutil.Command {
 }
 
 func runKeyRotate(s *cmdutil.Session) error {
-	level := s.String("wait")
 	r := wire.Rotate{Comment: s.String("comment"), Alg: lifecycle.Algorithm(s.String("alg")), Bits: s.Int("bits")}
 	source, err := custody.Load(s, s.String("custody") == string(lifecycle.Shared), s.StringSlice("node"))
 	switch {
@@ -74,8 +75,12 @@ func runKeyRotate(s *cmdutil.Session) error {
 			return err
 		}
 	}
-	op, err := cmdutil.Call(s, cmdutil.WithName(s, (*client.Client).Rotate, r), operation.WaitOptions(s, level)...)
-	return operation.FinishWith(s, func(op *wire.Operation) error { return printRotated(s, op) }, op, err, level)
+	levels := []string{s.String("wait")}
+	if !s.IsSet("wait") { // once the version is prepared, the response shows whether its publication needs a person
+		levels = []string{wire.Prepared, wire.Published}
+	}
+	op, err := cmdutil.Call(s, cmdutil.WithName(s, (*client.Client).Rotate, r), operation.WaitOptions(s, levels[0])...)
+	return operation.FinishWith(s, func(op *wire.Operation) error { return printRotated(s, op) }, op, err, levels...)
 }
 
 // printRotated prints the operation, and when the new version can sign.
@@ -307,7 +312,7 @@ func newCmdKeyRevoke() *cmdutil.Command {
 			confirmFlag(),
 			cmdutil.YesFlag(),
 			cmdutil.CommentFlag(),
-			operation.WaitFlag(wire.Committed, wire.Fenced, wire.Settled, wire.Published).Default(wire.Fenced),
+			operation.WaitFlag(wire.Committed, wire.Fenced, wire.Settled, wire.Published).DefaultText("fenced and published"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,

@@ -57,7 +57,7 @@ func TestReplaceKeepsWarningsWhileItWaits(t *testing.T) {
 
 func TestRotateSaysWhenAStoppedCASigns(t *testing.T) {
 	now := wire.AsTime(time.Now())
-	op := wire.Operation{RequestID: "r-1", Key: "tls", Versions: []uint64{2}, Reached: wire.Prepared,
+	op := wire.Operation{RequestID: "r-1", Key: "tls", Versions: []uint64{2}, Reached: wire.Published,
 		Committed: &wire.Reached{At: now}, Prepared: &wire.Reached{At: now}, Active: &wire.Reached{}}
 	for want, k := range map[string]wire.Key{
 		"once verifiers have loaded it": {ActiveVersion: 1, Rotation: &wire.Rotation{}},
@@ -66,10 +66,10 @@ func TestRotateSaysWhenAStoppedCASigns(t *testing.T) {
 	} {
 		k.Policy = &lifecycle.Policy{Lead: lifecycle.Day}
 		node := func(w http.ResponseWriter, r *http.Request) {
-			if r.Method == http.MethodPost {
-				clitest.Respond(w, op)
-			} else {
+			if r.URL.Path == wire.Path(wire.PathKey, "tls") {
 				clitest.Respond(w, k)
+			} else {
+				clitest.Respond(w, op)
 			}
 		}
 		if got := clitest.Run(t, node, "key rotate tls -o text"); !strings.Contains(got.Stdout, want) {

@@ -44,7 +44,7 @@ func runWait(s *cmdutil.Session) error {
 		err = checkReached(s, op, []string{s.String("for")})
 	}
 	if err == nil && s.String("for") == wire.Published {
-		AwaitPublication(s, op)
+		err = AwaitPublication(s, op)
 	}
 	v := View(op)
 	v.Summary = summarizeWait(op, s.String("for"))
@@ -126,7 +126,13 @@ func FinishWith(s *cmdutil.Session, show func(*wire.Operation) error, op *wire.O
 	}
 	for _, level := range levels {
 		waiting := op.Status == wire.PendingApproval && level != wire.Approved
-		if waitErr != nil || level == "" || op.Plan || op.Has(level) || op.Complete || waiting {
+		// Only a separate request fails if there is no verifier to confirm.
+		ended := (op.Has(level) || op.Complete) && level != wire.AllConfirmed
+		if waitErr != nil || level == "" || op.Plan || ended || waiting {
+			continue
+		}
+		if level == wire.Published && !s.IsSet("wait") && needsPerson(op.WaitsFor) {
+			op.Warnings = append(op.Warnings, "the new version is not published yet, so verifiers cannot load it; to see why: chancery rotation show "+op.Key)
 			continue
 		}
 		c, err := s.Client()
@@ -147,7 +153,7 @@ func FinishWith(s *cmdutil.Session, show func(*wire.Operation) error, op *wire.O
 		waitErr = checkReached(s, op, levels)
 	}
 	if waitErr == nil && slices.Contains(levels, wire.Published) {
-		AwaitPublication(s, op)
+		waitErr = AwaitPublication(s, op)
 	}
 	switch {
 	case op.Status == wire.PendingApproval:
@@ -161,6 +167,12 @@ func FinishWith(s *cmdutil.Session, show func(*wire.Operation) error, op *wire.O
 		return waitErr // the printed error object contains the operation
 	}
 	return errors.Join(show(op), waitErr)
+}
+
+// needsPerson reports whether an unpublished version waits for an operator to resume its rotation, or for
+// a verifier to prove a new algorithm. A command does not wait for that by default.
+func needsPerson(blockers []wire.Blocker) bool {
+	return slices.ContainsFunc(blockers, func(b wire.Blocker) bool { return b.Kind == "operator" || b.Kind == "consumer" })
 }
 
 // overdueAfter is how long a progress line omits remedies. Most waits end sooner by themselves.

@@ -12,6 +12,8 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+const codeWaitTimedOut = "wait_timed_out"
+
 // outcomeTimeout is how long an interrupted command tries to find out what became of its change.
 const outcomeTimeout = 3 * time.Second
 
@@ -50,7 +52,7 @@ func waitTimedOut(op *wire.Operation, level string, gone error) error {
 	if why := missing(op); why != "" {
 		message += ". " + why
 	}
-	hint := fmt.Sprintf("chancery wait %s --for %s", op.RequestID, level)
+	hint := waitCommand(op, level)
 	unfinished := &cmdutil.Unfinished{
 		Warning: "Stopped waiting for " + waitingFor(op, level, true) + ". The change continues.",
 		Next:    output.Step{Label: waitLabel, Command: hint},
@@ -59,8 +61,34 @@ func waitTimedOut(op *wire.Operation, level string, gone error) error {
 		message += ". Last error: " + gone.Error()
 		unfinished.Warning += " Last error: " + gone.Error()
 	}
-	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "wait_timed_out", Message: message, Hint: hint,
+	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: codeWaitTimedOut, Message: message, Hint: hint,
 		RequestID: op.RequestID, Operation: op, Exit: cmdutil.ExitUnavailable}, Unfinished: unfinished}
+}
+
+func waitCommand(op *wire.Operation, level string) string {
+	return fmt.Sprintf("chancery wait %s --for %s", op.RequestID, level)
+}
+
+// notUsableYet reports a committed change whose result cannot be used yet. missing completes "the change is
+// committed, but", warning replaces the error in a summary, and next continues the wait. cause may be nil.
+func notUsableYet(op *wire.Operation, missing, warning, next string, cause error) error {
+	message := "the change is committed, but " + missing
+	if op.Reason != "" {
+		message = "the revocation is committed, but " + missing
+	}
+	if cause != nil {
+		message += "; " + cause.Error()
+	}
+	return &cmdutil.Error{
+		ErrorInfo: cmdutil.ErrorInfo{Code: codeWaitTimedOut, Message: message + "; it may still complete", Hint: next,
+			RequestID: op.RequestID, Operation: op, Exit: cmdutil.ExitUnavailable},
+		Unfinished: &cmdutil.Unfinished{Warning: warning, Next: output.Step{Label: waitLabel, Command: next}},
+	}
+}
+
+// isTimeout reports whether err means that a wait has ended too early.
+func isTimeout(err error) bool {
+	return err != nil && cmdutil.DescribeError(err).Code == codeWaitTimedOut
 }
 
 // PendingApprovalError reports an operation that waits for approval.

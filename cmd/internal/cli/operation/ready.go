@@ -22,8 +22,7 @@ const (
 	maxPollInterval = 2 * time.Second
 	// nodeTimeout is how long a node may take to respond before it counts as unreachable.
 	nodeTimeout = 5 * time.Second
-	// propagationTimeout bounds the wait for other nodes after a change has succeeded. They may
-	// depend on a node that is down.
+	// propagationTimeout is how long a command waits for the part of an issuer that a stopped node holds.
 	propagationTimeout = 20 * time.Second
 )
 
@@ -52,7 +51,7 @@ func poll(ctx context.Context, s *cmdutil.Session, hint string, check func() (pe
 		case <-time.After(min(minPollInterval+time.Since(started)/20, maxPollInterval)):
 		}
 	}
-	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "wait_timed_out", Message: "stopped waiting: " + last,
+	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: codeWaitTimedOut, Message: "stopped waiting: " + last,
 		Hint: hint, Exit: cmdutil.ExitUnavailable}}
 }
 
@@ -77,7 +76,10 @@ func pollNodes(ctx context.Context, s *cmdutil.Session, c *client.Client, hint, 
 	if err != nil {
 		return err
 	}
-	remaining := slices.DeleteFunc(nodes.Items, func(n wire.Node) bool { return n.Status == lifecycle.Removed })
+	remaining := slices.DeleteFunc(nodes.Items, func(n wire.Node) bool {
+		isSuspected := n.Status == lifecycle.Quarantined && n.DrainedUntil == 0 // it must not decide the outcome
+		return n.Status == lifecycle.Removed || isSuspected
+	})
 	var skipped []string
 	err = poll(ctx, s, hint, func() (string, error) {
 		attempt, cancel := context.WithTimeout(ctx, nodeTimeout)
@@ -140,15 +142,47 @@ func issuerCheck(c *client.Client, name string, version uint64) nodeCheck {
 	}
 }
 
-// AwaitIssuer waits briefly until every reachable node can use an issuer.
-func AwaitIssuer(s *cmdutil.Session, name string) error {
-	ctx, cancel := context.WithTimeout(s.Ctx, propagationTimeout)
-	defer cancel()
-	return pollNodes(ctx, s, s.Conn, "", "", issuerCheck(s.Conn, name, 0))
+// AwaitIssuer waits until every reachable node can use an issuer. If a node that is down keeps the others
+// from being ready, and they can issue without it, AwaitIssuer returns a warning instead of an error. It
+// does the same if the caller may not check.
+func AwaitIssuer(s *cmdutil.Session, name string) (warnings []string, err error) {
+	await := func(timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(s.Ctx, timeout)
+		defer cancel()
+		return pollNodes(ctx, s, s.Conn, "", "", issuerCheck(s.Conn, name, 0))
+	}
+	first := min(propagationTimeout, s.Timeout/2)
+	err = await(first)
+	if isTimeout(err) && issuesDespiteOutage(s, name) {
+		return []string{fmt.Sprintf("issuer %s is usable, but not with every node's key pair: %v", name, err)}, nil
+	}
+	if isTimeout(err) && s.Ctx.Err() == nil {
+		err = await(s.Timeout - first)
+	}
+	if err != nil && !isTimeout(err) {
+		return []string{fmt.Sprintf("issuer %s may not be usable yet: %v", name, err)}, nil
+	}
+	return nil, err
+}
+
+// issuesDespiteOutage reports whether an issuer has a key pair that its node cannot create or use, and
+// another one with a running holder and a CRL.
+func issuesDespiteOutage(s *cmdutil.Session, name string) bool {
+	issuer, err := s.Conn.Issuer(s.Ctx, name)
+	if err != nil {
+		return false
+	}
+	isDown := func(ca wire.CAHealth) bool { return !ca.Revoked && ca.CRL.Blocked }
+	isUsable := func(ca wire.CAHealth) bool {
+		return !ca.Revoked && !ca.CRL.Blocked && ca.CRL.SignedAt != 0 && !ca.CRL.Missing
+	}
+	isPending := func(i wire.IssuerInstance) bool { return i.Condition == lifecycle.Pending }
+	hasOutage := slices.ContainsFunc(issuer.CAs, isDown) || slices.ContainsFunc(issuer.Instances, isPending)
+	return hasOutage && slices.ContainsFunc(issuer.CAs, isUsable)
 }
 
 // FinishIssuer is like Finish, but then waits until every reachable node can use the issuer, unless
-// --no-wait is set. The change has succeeded by then, so a timeout only adds a warning.
+// --no-wait is set.
 func FinishIssuer(s *cmdutil.Session, name string, op *wire.Operation, err error, level string) error {
 	return FinishIssuerWith(s, nil, name, op, err, level)
 }
@@ -168,13 +202,15 @@ func FinishIssuerWith(s *cmdutil.Session, amend func(*output.Summary, *wire.Oper
 	}
 	return FinishWith(s, func(op *wire.Operation) error {
 		if op.Has(cmp.Or(level, wire.Committed)) && !op.Plan && op.Error == nil && !s.Bool("no-wait") {
-			if err := AwaitIssuer(s, name); err != nil {
+			warnings, err := AwaitIssuer(s, name)
+			op.Warnings = append(op.Warnings, warnings...)
+			if err != nil {
 				usable = false
-				op.Warnings = append(op.Warnings, fmt.Sprintf("issuer %s may not be usable yet: %v", name, err))
-				op.Next = append(op.Next, "chancery key wait "+name)
+				missing := "issuer " + name + " is not usable yet"
+				return PrintOutcome(s, op, view, notUsableYet(op, missing, missing+": "+err.Error(), "chancery key wait "+name, err))
 			}
 			if op.AwaitsCRL() {
-				return PrintAfterCRL(s, op, view)
+				return printAfterCRL(s, op, view)
 			}
 		}
 		return s.Print(view(op))
@@ -187,12 +223,13 @@ func NoWaitIssuerFlag() cmdutil.Flag {
 }
 
 // AwaitPublication extends the level "published" from the node that reported it to every reachable
-// node, because a verifier may fetch a CRL or JWKS from any of them. A timeout adds a warning to op.
-func AwaitPublication(s *cmdutil.Session, op *wire.Operation) {
+// node, because a verifier may fetch a CRL or JWKS from any of them. It fails if one of them stays
+// behind. If the caller may not check the nodes, it adds a warning to op.
+func AwaitPublication(s *cmdutil.Session, op *wire.Operation) error {
 	if op.Plan || !op.Has(wire.Published) {
-		return
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(s.Ctx, propagationTimeout)
+	ctx, cancel := context.WithTimeout(s.Ctx, s.Timeout)
 	defer cancel()
 	risk := "serve older data to verifiers"
 	if len(op.Revoked) > 0 {
@@ -207,9 +244,15 @@ func AwaitPublication(s *cmdutil.Session, op *wire.Operation) {
 		}
 		return node + " has not published the change", nil
 	})
-	if err != nil {
-		op.Warnings = append(op.Warnings, fmt.Sprintf("some nodes may still serve older data: %v", err))
+	if err == nil {
+		return nil
 	}
+	warning := fmt.Sprintf("some nodes may still serve older data: %v", err)
+	if isTimeout(err) {
+		return notUsableYet(op, "is not published by every node yet", warning, waitCommand(op, wire.Published), err)
+	}
+	op.Warnings = append(op.Warnings, warning)
+	return nil
 }
 
 // Stage is a point in a key version's lifecycle that a command can wait for.
@@ -266,6 +309,22 @@ func AwaitVersion(s *cmdutil.Session, name string, version uint64, stage Stage) 
 		return nil, err
 	}
 	return c.Key(s.Ctx, name)
+}
+
+// AwaitNewVersion waits until a new version is published. If that needs a person, it warns instead.
+func AwaitNewVersion(s *cmdutil.Session, name string, version uint64) error {
+	return poll(s.Ctx, s, "chancery key wait "+name+" --for "+string(Published), func() (string, error) {
+		key, err := s.Conn.Key(s.Ctx, name)
+		if err != nil {
+			return "", err
+		}
+		pending, err := versionPending(key, version, Published)
+		if r := key.Rotation; pending != "" && r != nil && r.Version == version && needsPerson(r.WaitsFor) {
+			s.Notef("warning: %s", pending)
+			return "", nil
+		}
+		return pending, err
+	})
 }
 
 func versionPending(key *wire.Key, version uint64, stage Stage) (string, error) {

@@ -66,8 +66,9 @@ func TestWaitExitCodes(t *testing.T) {
 		code    int
 		message string
 	}{
-		{createIssuer, cmdutil.ExitOK, "n1 is waiting for a CRL"},
-		{createIssuer + " -o json", cmdutil.ExitOK, "n1 is waiting for a CRL"},
+		{createIssuer, cmdutil.ExitUnavailable, "the change is committed, but issuer corp is not usable yet"},
+		{createIssuer, cmdutil.ExitUnavailable, "n1 is waiting for a CRL"},
+		{createIssuer + " -o json", cmdutil.ExitUnavailable, "n1 is waiting for a CRL"},
 		{createIssuer + " --no-wait", cmdutil.ExitOK, ""},
 		{"key wait corp", cmdutil.ExitUnavailable, "version 4 is not active yet"},
 		{"key wait corp --for published", cmdutil.ExitOK, ""},
@@ -90,7 +91,7 @@ func TestWaitExitCodes(t *testing.T) {
 }
 
 func TestPublishedChecksEveryNode(t *testing.T) {
-	for _, line := range []string{"key rotate web --wait published", "wait " + clitest.RequestID + " --for published"} {
+	for _, line := range []string{"key rotate web", "key rotate web --wait published", "wait " + clitest.RequestID + " --for published"} {
 		var listed atomic.Bool
 		got := clitest.RunUntilTimeout(t, func(w http.ResponseWriter, r *http.Request) {
 			switch {
@@ -101,10 +102,10 @@ func TestPublishedChecksEveryNode(t *testing.T) {
 				w.Header().Set(wire.HeaderNode, "n2")
 				clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Reached: wire.Committed})
 			default:
-				clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Reached: wire.Published})
+				clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Reached: wire.Published, Prepared: &wire.Reached{At: 1}})
 			}
 		}, line)
-		if got.Code != cmdutil.ExitOK || !strings.Contains(got.Stdout, "n2 has not published") {
+		if got.Code != cmdutil.ExitUnavailable || got.Stdout == "" || !strings.Contains(got.Stderr, "n2 has not published") {
 			t.Errorf("%s: %+v", line, got)
 		}
 	}
@@ -164,6 +165,74 @@ func TestUncheckedNodesMayServeOlderData(t *testing.T) {
 		got := clitest.RunUntilTimeout(t, respond, "wait "+clitest.RequestID+" --for published -o "+format)
 		if got.Code != cmdutil.ExitOK || !strings.Contains(strings.Join(strings.Fields(got.Stdout+got.Stderr), " "), want) {
 			t.Errorf("-o %s: got %+v, want %q", format, got, want)
+		}
+	}
+}
+
+func TestIssuerIsUsableWithoutStoppedHolder(t *testing.T) {
+	down, usable := wire.CAHealth{CRL: wire.CRLHealth{Blocked: true}}, wire.CAHealth{CRL: wire.CRLHealth{SignedAt: 1}}
+	for _, c := range []struct {
+		name string
+		cas  []wire.CAHealth
+		code int
+	}{
+		{"one holder is down", []wire.CAHealth{down, usable}, cmdutil.ExitOK},
+		{"the only holder is down", []wire.CAHealth{down}, cmdutil.ExitUnavailable},
+		{"the other holder has no CRL", []wire.CAHealth{down, {}}, cmdutil.ExitUnavailable},
+		{"no holder is down", []wire.CAHealth{usable}, cmdutil.ExitUnavailable},
+	} {
+		node := slowIssuer(new(atomic.Int32), func(int32) bool { return true })
+		got := clitest.RunUntilTimeout(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == wire.Path(wire.PathIssuer, "corp") {
+				clitest.Respond(w, wire.Issuer{CAs: c.cas, Readiness: []wire.Readiness{{Node: "n1", Pending: []string{"a CRL"}}}})
+				return
+			}
+			node(w, r)
+		}, createIssuer)
+		if got.Code != c.code || !strings.Contains(got.Stdout+got.Stderr, "n1 is waiting for a CRL") {
+			t.Errorf("%s: got %+v, want exit code %d", c.name, got, c.code)
+		}
+	}
+}
+
+func TestRotateWaitsForPublication(t *testing.T) {
+	for _, c := range []struct {
+		flags, blocker string
+		code           int
+		message        string
+	}{
+		{"", "instance", cmdutil.ExitUnavailable, "is prepared, not published yet"},
+		{"", "operator", cmdutil.ExitOK, "the new version is not published yet"},
+		{"", "consumer", cmdutil.ExitOK, "the new version is not published yet"},
+		{"--wait published", "operator", cmdutil.ExitUnavailable, "is prepared, not published yet"},
+		{"--wait prepared", "instance", cmdutil.ExitOK, "prepared"},
+	} {
+		got := clitest.RunUntilTimeout(t, func(w http.ResponseWriter, _ *http.Request) {
+			clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Verb: "rotate", Reached: wire.Prepared, WaitsFor: []wire.Blocker{{Kind: c.blocker}}})
+		}, "key rotate web "+c.flags)
+		if got.Code != c.code || !strings.Contains(got.Stdout+got.Stderr, c.message) {
+			t.Errorf("%q, waiting for %s: got %+v, want %d and %q", c.flags, c.blocker, got, c.code, c.message)
+		}
+	}
+}
+
+func TestKeyRevokeWaitsForCRL(t *testing.T) {
+	for _, c := range []struct {
+		flags    string
+		external bool
+		code     int
+	}{
+		{"", false, cmdutil.ExitUnavailable},
+		{"", true, cmdutil.ExitOK},
+		{"--wait published", true, cmdutil.ExitUnavailable},
+		{"--wait fenced", false, cmdutil.ExitOK},
+	} {
+		got := clitest.RunUntilTimeout(t, func(w http.ResponseWriter, _ *http.Request) {
+			clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Reason: lifecycle.Superseded, Reached: wire.Fenced,
+				Published: &wire.PublishedAt{Pending: true, Blocked: true, External: c.external}})
+		}, "key revoke corp --reason superseded --yes "+c.flags)
+		if got.Code != c.code || strings.Contains(got.Stderr, "the revocation is committed, but") != (c.code != cmdutil.ExitOK) {
+			t.Errorf("%q, external = %t: got %+v, want exit code %d", c.flags, c.external, got, c.code)
 		}
 	}
 }
