@@ -149,7 +149,11 @@ func (o *Order) addCustomExtensions(t *x509.Certificate) error {
 		return nil
 	}
 	for _, e := range o.Profile.Terms.Extensions {
-		if err := add(fixedExtension(e)); err != nil {
+		expanded, err := o.Requester.expandExtension(e)
+		if err != nil {
+			return err
+		}
+		if err := add(fixedExtension(expanded)); err != nil {
 			return err
 		}
 	}
@@ -174,6 +178,7 @@ func (p *Profile) ForOwnKey() *Profile {
 		a, err := parseAttribute(text)
 		return err != nil || a.isCommonName() || variable.MatchString(a.Value)
 	})
+	t.Extensions = slices.DeleteFunc(slices.Clone(t.Extensions), lifecycle.Extension.HasVariables)
 	return &own
 }
 
@@ -204,6 +209,9 @@ func checkFixedContent(t *lifecycle.ProfileTerms) error {
 	var seen []string
 	for _, e := range t.Extensions {
 		if _, err := fixedExtension(e); err != nil {
+			return err
+		}
+		if err := checkText(e); err != nil {
 			return err
 		}
 		if slices.Contains(seen, e.OID) {

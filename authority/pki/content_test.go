@@ -336,7 +336,7 @@ func TestInvalidContent(t *testing.T) {
 		"ca.constraints.permitted_dns = ['*.test']":                               "asterisk",
 		"ca.constraints.permitted_dns = ['{name}.test']":                          "unknown variable",
 		"ca.constraints.permitted_dns = ['={claim:host}']":                        "no host name",
-		"ca.constraints.excluded_dns = ['{requester}.test']":                      "no host name",
+		"ca.constraints.excluded_dns = ['{requester}.test']":                      "cannot contain variables",
 		"ca.requesters = ['*']":                                                   "exact names",
 		"ca.requesters = ['role:signer']":                                         "exact names",
 		"ca.requesters = ['']":                                                    "exact names",

@@ -97,6 +97,28 @@ func readOID(in *cryptobyte.String, out *string) bool {
 	return true
 }
 
+// maxExpandedTextBytes bounds the text of an extension once its variables are replaced.
+const maxExpandedTextBytes = 8 << 10
+
+// expandExtension replaces the variables in the text of a profile's extension. Other braces are literal.
+func (r Requester) expandExtension(e lifecycle.Extension) (lifecycle.Extension, error) {
+	if !e.HasVariables() {
+		return e, nil
+	}
+	values, err := r.expand(textPattern, e.Text)
+	if err != nil {
+		return e, err
+	}
+	// Of a list, expand omits the values that it does not accept.
+	isList := func(v string) bool { return len(r.values(v)) > 1 }
+	text := values[0]
+	if slices.ContainsFunc(variable.FindAllString(e.Text, -1), isList) || text == "" || len(text) > maxExpandedTextBytes || !lifecycle.Printable(text) {
+		return e, fmt.Errorf("%w: extension %s requires exactly one printable value of %q for %s, of at most %d bytes", ErrName, e.OID, e.Text, r.Name, maxExpandedTextBytes)
+	}
+	e.Text = text
+	return e, nil
+}
+
 // fixedExtension decodes an extension of a profile.
 func fixedExtension(e lifecycle.Extension) (pkix.Extension, error) {
 	value, err := hex.DecodeString(strings.NewReplacer(":", "", " ", "").Replace(e.DER))

@@ -77,7 +77,7 @@ func checkProfile(t *lifecycle.ProfileTerms) error {
 	} else if t.CA != nil {
 		check = checkCAProfile
 	}
-	if err := cmp.Or(check(t), checkContent(t)); err != nil {
+	if err := cmp.Or(checkLiteralFields(t), check(t), checkContent(t)); err != nil {
 		return err
 	}
 	for _, k := range t.Keys {

@@ -30,6 +30,7 @@ const (
 	emailPattern // also UPNs
 	loginPattern
 	subjectPattern // the value of an attribute
+	textPattern    // the text of an extension
 )
 
 func (k patternKind) match(pattern, name string) bool {
@@ -97,6 +98,10 @@ func (k patternKind) accepts(literal, prefix, value string) bool {
 		return false
 	case k == dnsPattern, k == uriPattern && hasHost && !strings.Contains(authority, "/"), k == emailPattern && strings.Contains(prefix, "@"):
 		return strings.Trim(value, alphanumeric+"-") == ""
+	case k == textPattern:
+		// A repository or a branch has slashes. Quotes, commas and the like could add a field to the text.
+		isPath := !slices.Contains(strings.Split(value, "/"), "..")
+		return isPath && strings.Trim(value, alphanumeric+upperCase+"-_./@+") == ""
 	case k == subjectPattern:
 		plain := func(r rune) bool {
 			return unicode.Is(unicode15, r) && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(" -_.", r))
@@ -179,6 +184,9 @@ func (r Requester) expand(k patternKind, text string) ([]string, error) {
 // UsesClaims reports whether the profile's content, or the names that it allows r, depend on claims.
 func (p *Profile) UsesClaims(r Requester) bool {
 	patterns := slices.Concat(p.Terms.Subject, p.Terms.URIs, p.Terms.UPNs)
+	for _, e := range p.Terms.Extensions {
+		patterns = append(patterns, e.Text)
+	}
 	if rule := ruleFor(p.Terms.Names, r); rule != nil && rule.Variables {
 		patterns = slices.Concat(patterns, rule.DNS, rule.URIs, rule.Emails, rule.UPNs, rule.Subject)
 	}
@@ -204,4 +212,42 @@ func withoutVariables(pattern string) (string, error) {
 		return "", fmt.Errorf("%q has an unknown variable: use {requester} or {claim:NAME}", pattern)
 	}
 	return text, nil
+}
+
+// placeholder matches what is meant as a variable in free text, where braces also occur in JSON and GUIDs.
+var placeholder = regexp.MustCompile(`\{\s*[A-Za-z_][\w.]*\s*(?::[^{}]*)?\}|(?i:\{\s*(?:requester|claim))`)
+
+// checkText refuses the text of an extension if it has a variable that would not be replaced.
+func checkText(e lifecycle.Extension) error {
+	if unknown := placeholder.FindString(variable.ReplaceAllString(e.Text, "-")); unknown != "" {
+		return fmt.Errorf("the text of extension %s has an unknown variable at %q: use {requester} or {claim:NAME}, or der for literal braces", e.OID, unknown)
+	}
+	return nil
+}
+
+// checkLiteralFields refuses variables in the fields that neither replace them, nor have a syntax that excludes them.
+func checkLiteralFields(t *lifecycle.ProfileTerms) error {
+	type field struct {
+		name   string
+		values []string
+	}
+	var fields []field
+	for _, rule := range t.Names {
+		fields = append(fields, field{"names.requester", []string{rule.Requester}})
+	}
+	for _, usage := range t.ExtendedUsage {
+		name, _, _ := strings.Cut(usage, "=")
+		fields = append(fields, field{"the name of an extended_usage", []string{name}})
+	}
+	if t.CA != nil {
+		n := &t.CA.Names
+		fields = append(fields, field{"permitted_emails", n.PermittedEmails}, field{"excluded_emails", n.ExcludedEmails},
+			field{"excluded_dns", n.ExcludedDNS}, field{"excluded_uris", n.ExcludedURIs})
+	}
+	for _, f := range fields {
+		if i := slices.IndexFunc(f.values, placeholder.MatchString); i >= 0 {
+			return fmt.Errorf("%s cannot contain variables: %q would be used literally", f.name, f.values[i])
+		}
+	}
+	return nil
 }

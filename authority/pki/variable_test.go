@@ -1,6 +1,8 @@
 package pki
 
 import (
+	"encoding/asn1"
+	"errors"
 	"maps"
 	"strings"
 	"testing"
@@ -51,6 +53,88 @@ func TestVariablesAreLiteral(t *testing.T) {
 			if pattern := strings.ReplaceAll(c.pattern, "{v}", v); r.matches(c.kind, true, pattern, c.name) != c.want {
 				t.Errorf("%s with value %q and name %q: want %t", pattern, c.value, c.name, c.want)
 			}
+		}
+	}
+}
+
+func TestVariablesInExtension(t *testing.T) {
+	ca := newRoot(t, lifecycle.ES256)
+	claims := map[string][]string{"sha": {"0123abcd"}, "ref": {"refs/heads/main"}, "quoted": {`a","admin":"yes`}, "list": {"a", "b c"},
+		"empty": {""}, "control": {"a\nb"}, "braces": {"{requester}"}, "parent": {"a/../b"}}
+	job := Requester{Name: "job", Claim: func(name string) []string { return claims[name] }}
+	for text, want := range map[string]string{
+		"{claim:sha}":               "0123abcd",
+		"{requester}@{claim:ref}":   "job@refs/heads/main",
+		`{"sha":"{claim:sha}"}`:     `{"sha":"0123abcd"}`,
+		"{claim:quoted}":            `a","admin":"yes`,
+		"{claim:braces}":            "{requester}",
+		"{stored} before variables": "{stored} before variables",
+		`{"sha":"{claim:quoted}"}`:  "",
+		"https://ci/{claim:parent}": "",
+		"{claim:list}":              "",
+		"one of {claim:list}":       "",
+		"{claim:missing}":           "",
+		"{claim:empty}":             "",
+		"{claim:control}":           "",
+	} {
+		p := profileOf(t, "uris = ['https://ci.test/job']\nnames = [{requester = 'job'}]")
+		p.Terms.Extensions = []lifecycle.Extension{{OID: "1.3.6.1.4.1.57264.1.13", Text: text}}
+		if got := p.UsesClaims(job); got != strings.Contains(text, "{claim:") {
+			t.Errorf("%s: UsesClaims is %t", text, got)
+		}
+		cert, err := ca.issue(t, p, job, request(t, keyOf(t, "P-256"), "", Names{}))
+		if want == "" {
+			if !errors.Is(err, ErrName) {
+				t.Errorf("%s: got %v, want a refusal", text, err)
+			}
+			continue
+		}
+		if err != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+		var got string
+		if _, err := asn1.Unmarshal(cert.Extensions[len(cert.Extensions)-1].Value, &got); err != nil || got != want {
+			t.Errorf("%s: got %q and %v, want %q", text, got, err, want)
+		}
+	}
+}
+
+func TestVariableIsExpandedOrRefused(t *testing.T) {
+	const rule = "\nnames = [{requester = '*'}]"
+	for _, v := range []string{"{requester}", "{claim:team}"} {
+		for _, text := range []string{
+			"names = [{requester = 'V'}]",
+			"names = [{requester = 'role:V'}]",
+			"names = [{requester = '*', ips = ['V']}]",
+			"names = [{requester = '*', policies = ['V']}]",
+			"names = [{requester = '*', extensions = ['V']}]",
+			"names = [{requester = '*', subject = ['V=a']}]",
+			"usage = ['V']", "keys = ['V']", "common_name = 'V'", "extended_usage = ['V']", "policies = ['V']", "subject = ['V=a']",
+			"extensions = [{oid = 'V', text = 'a'}]",
+			"extensions = [{oid = '1.2.3', der = 'V'}]",
+			"usage = ['ssh-login']\nextended_usage = ['V@corp.test']",
+			"usage = ['ssh-login']\ncritical_options = {force_command = 'run V'}",
+			"usage = ['ssh-login']\ncritical_options = {source_address = ['V']}",
+			"ca = {requesters = ['V']}" + rule,
+			"ca = {constraints = {permitted_ips = ['V']}}" + rule,
+			"ca = {constraints = {permitted_emails = ['V@corp.test']}}" + rule,
+			"ca = {constraints = {excluded_emails = ['V@corp.test']}}" + rule,
+			"ca = {constraints = {excluded_dns = ['V.corp.test']}}" + rule,
+			"ca = {constraints = {excluded_uris = ['V.corp.test']}}" + rule,
+			"ca = {constraints = {excluded_ips = ['V']}}" + rule,
+		} {
+			text = strings.ReplaceAll(text, "V", v)
+			if _, err := completed(t, text); err == nil {
+				t.Errorf("accepted %s", text)
+			}
+		}
+	}
+	for text, valid := range map[string]bool{
+		"{claim:sha}": true, `{"a":{"b":"{requester}"}}`: true, "{AB9619FF-8B86-D011-B42D-00C04FC964FF}": true, "{}": true,
+		"{sha}": false, "{claims:sha}": false, "{claim:}": false, "{claim:sha": false, "{Requester}": false, "{ requester }": false,
+	} {
+		if _, err := completed(t, "extensions = [{oid = '1.2.3', text = '"+text+"'}]"); (err == nil) != valid {
+			t.Errorf("the text %s gives %v", text, err)
 		}
 	}
 }

@@ -7,12 +7,20 @@ import (
 	"strings"
 )
 
-// Extension is a custom X.509 extension with a fixed value. It has either DER or Text.
+// Extension is a custom X.509 extension whose value the profile sets. It has either DER or Text.
 type Extension struct {
 	OID      string `cbor:"1,keyasint" json:"oid" toml:"oid"`
 	Critical bool   `cbor:"2,keyasint,omitempty" json:"critical,omitempty" toml:"critical,omitempty"`
 	DER      string `cbor:"3,keyasint,omitempty" json:"der,omitempty" toml:"der,omitempty"`   // hexadecimal
 	Text     string `cbor:"4,keyasint,omitempty" json:"text,omitempty" toml:"text,omitempty"` // encoded as a UTF8String
+}
+
+// HasVariables reports whether the extension's value depends on the requester.
+func (e Extension) HasVariables() bool { return MentionsVariable(e.Text) }
+
+// MentionsVariable reports whether a text of a profile contains {requester} or {claim:NAME}.
+func MentionsVariable(text string) bool {
+	return strings.Contains(text, "{requester}") || strings.Contains(text, "{claim:")
 }
 
 // SubordinateCA makes a profile issue CA certificates for keys outside the cluster.
@@ -121,7 +129,7 @@ func (p *ProfileTerms) checkContent() error {
 	if len(options.ForceCommand) > maxCommandBytes || !Printable(options.ForceCommand) {
 		return fmt.Errorf("force_command must have at most %d bytes and no control characters", maxCommandBytes)
 	}
-	if strings.Contains(options.ForceCommand, "{requester}") || strings.Contains(options.ForceCommand, "{claim:") {
+	if MentionsVariable(options.ForceCommand) {
 		return fmt.Errorf("force_command cannot contain variables: %q would be signed literally", options.ForceCommand)
 	}
 	if len(p.Extensions) > maxExtensions {

@@ -251,7 +251,7 @@ func (r rows) IntersectProfile(old, limit *lifecycle.ProfileTerms) lifecycle.Pro
 	if r.requiresSignatures() && terms.Options().ForceCommand != old.Options().ForceCommand {
 		return old.Disable()
 	}
-	if r.distrustsRecords() && missing(requiredVariables(old), requiredVariables(&terms)) {
+	if r.distrustsRecords() && missing(r.requiredVariables(old), r.requiredVariables(&terms)) {
 		return old.Disable()
 	}
 	return terms
@@ -259,10 +259,15 @@ func (r rows) IntersectProfile(old, limit *lifecycle.ProfileTerms) lifecycle.Pro
 
 // requiredVariables returns the patterns with variables that a profile expands for every certificate.
 // A requester who lacks a value is refused, so removing such a pattern admits more requesters.
-func requiredVariables(p *lifecycle.ProfileTerms) []string {
+func (r rows) requiredVariables(p *lifecycle.ProfileTerms) []string {
 	patterns := slices.Concat(p.Subject, p.URIs, p.UPNs, p.ExtendedUsage)
 	if p.CA != nil {
 		patterns = slices.Concat(patterns, p.CA.Names.PermittedDNS, p.CA.Names.PermittedURIs)
+	}
+	for _, e := range p.Extensions {
+		if e.HasVariables() && r.Cluster().Format >= command.Format10 {
+			patterns = append(patterns, e.Text)
+		}
 	}
 	return slices.DeleteFunc(patterns, func(pattern string) bool { return !strings.Contains(pattern, "{") })
 }

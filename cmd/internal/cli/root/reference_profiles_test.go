@@ -54,7 +54,7 @@ var profileTexts = map[string]string{
 	"extensions.oid":      "OID of the extension.",
 	"extensions.critical": "Mark the extension as critical. Verifiers that do not recognize the extension then reject the certificate.",
 	"extensions.der":      "Value of the extension, as DER in hexadecimal.",
-	"extensions.text":     "Value of the extension as text, which Chancery encodes as a UTF8String. Set either `text` or `der`.",
+	"extensions.text":     "Value of the extension as text, which Chancery encodes as a UTF8String. It may contain [variables](#variables). Set either `text` or `der`.",
 
 	"ca.path_len":    "Number of CA levels allowed below the subordinate CA. The default is 0.",
 	"ca.requesters":  "Principals that may use the profile without being admins. Write exact names.",
