@@ -182,7 +182,7 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 		if err := refuseLimits(limitchange.CheckMove(calimits.Graph{View: v, Now: s.Now()}, is, ca.Issuer)); err != nil {
 			return nil, nil, err
 		}
-		if is.Kind != lifecycle.RootIssuer && is.Parent != ca.Issuer {
+		if is.Kind != lifecycle.RootIssuer && !v.MoveChangesNothing(is, ca.Issuer, s.Now()) {
 			if err := checkUnpinned(v, is.Name, s.Now()); err != nil {
 				return nil, nil, err
 			}
@@ -208,6 +208,9 @@ func moveWarnings(v *state.View, is *lifecycle.Issuer, parent *lifecycle.CACert,
 	}
 	if former != parent.Issuer && (parent.CrossSigner != former || v.CrossCertificateToDeliver(parent, now) == nil) {
 		warnings = append(warnings, fmt.Sprintf("new and renewed certificates chain to %s: verifiers that trust only %s reject them", parent.Issuer, former))
+	}
+	if earlier := v.EarlierRootVersion(is, now); former == parent.Issuer && earlier != 0 {
+		warnings = append(warnings, fmt.Sprintf("new and renewed certificates chain to version %d of %s: verifiers that trust only version %d reject them", parent.Version, former, earlier))
 	}
 	if is.Kind == lifecycle.ExternalIssuer && is.Imported != nil {
 		warnings = append(warnings, fmt.Sprintf("certificates from before the import of %s may verify only with its old CA certificate: keep their chains until you renew them", is.Name))

@@ -369,6 +369,8 @@ var ruleCases = []ruleCase{
 	{"certificates_outside_limits", warns(issuer, "corp", "which permit only other.test"), resignedRoot("other.test")},
 	{"certificates_outside_limits", nil, resignedRoot("corp.test")},
 	{"limits_not_enforced", warns(issuer, "corp", "any DNS names, not only web.corp.test"), narrowedSettings(command.Format9, "corp")},
+	{"root_move_pending", warns(issuer, "corp", "chancery issuer move corp --parent root"), rotateRoot},
+	{"root_move_pending", nil, func(w *world) { rotateRoot(w); w.do(&command.MoveIssuer{Issuer: "corp", Parent: "root"}) }},
 	{"limits_not_enforced", nil, narrowedSettings(command.Format10, "corp")},
 	{"renewals_unknown", warns(certificates, "", "could not read the certificates"), unreadableCertificates},
 	{"profile_invalid", warns(certificates, "vpn", "chancery profile set vpn --file -"), setProfile(func(t *lifecycle.ProfileTerms) { t.Names = nil })},

@@ -72,7 +72,10 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 							tasks = append(tasks, Task{Kind: "root", Issuer: is, Instance: holder, Rank: rank})
 						}
 					}
-				} else if parent, rank := certifier(v, is.Parent, i, self, now); parent != nil && canImprove(v, have, parent) {
+					continue
+				}
+				version := calimits.CertifyingVersion(v, is, have, now)
+				if parent, rank := certifierOfVersion(v, is.Parent, version, i, self, now); parent != nil && canImprove(v, have, parent) {
 					if !isDue && !isParentOf(v, parent, have) {
 						continue // verifiers may not trust the parent's other key yet
 					}
@@ -149,20 +152,29 @@ func canImprove(v *state.View, have, parent *lifecycle.CACert) bool {
 	return have == nil || parent.NotAfter > have.NotAfter || v.ParentCARevoked(have) || v.SignedByFormerParent(have)
 }
 
-// signingParent returns the CA certificate of the parent's instance that signs for an
-// instance on a node: the one on the same node, or else the parent's first. It skips revoked chains.
-func signingParent(v *state.View, parent lifecycle.KeyID, node lifecycle.NodeID, now lifecycle.Instant) (found *lifecycle.CACert) {
-	k := v.Key(parent)
-	if k == nil {
-		return nil
+// activeVersion returns the number of a key's active version, or 0.
+func activeVersion(v *state.View, key lifecycle.KeyID) uint64 {
+	if k := v.Key(key); k != nil {
+		return k.Active
 	}
-	ver := v.Version(parent, k.Active)
+	return 0
+}
+
+// signingParent is signingParentOfVersion for the parent's active version.
+func signingParent(v *state.View, parent lifecycle.KeyID, node lifecycle.NodeID, now lifecycle.Instant) *lifecycle.CACert {
+	return signingParentOfVersion(v, parent, activeVersion(v, parent), node, now)
+}
+
+// signingParentOfVersion returns the CA certificate of the parent's instance that signs for an
+// instance on a node: the one on the same node, or else the parent's first. It skips revoked chains.
+func signingParentOfVersion(v *state.View, parent lifecycle.KeyID, version uint64, node lifecycle.NodeID, now lifecycle.Instant) (found *lifecycle.CACert) {
+	ver := v.Version(parent, version)
 	if ver == nil {
 		return nil
 	}
 	for _, i := range v.Instances(parent, ver.Number) {
 		ca, n := v.CACert(parent, ver.Number, i.Node), v.Node(i.Node)
-		if ca == nil || v.RevokedInChain(ca) != nil || now >= ca.NotAfter || n == nil || !n.Signs() || !i.MaySign(ver) {
+		if ca == nil || v.RevokedInChain(ca) != nil || now >= ca.NotAfter || n == nil || !n.Signs() || !i.MayCertifyCAs(ver) {
 			continue
 		}
 		if i.Node == node || found == nil {

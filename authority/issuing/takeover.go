@@ -11,10 +11,15 @@ import (
 // takeoverDelay is how long a node leaves a task to each node that ranks before it.
 const takeoverDelay = 5 * time.Second
 
-// certifier returns the CA certificate with which self may certify subject, and self's rank
-// among the nodes that may. It returns nil if self must not.
+// certifier is certifierOfVersion for the parent's active version.
 func certifier(v *state.View, parent lifecycle.KeyID, subject *lifecycle.Instance, self lifecycle.NodeID, now lifecycle.Instant) (*lifecycle.CACert, int) {
-	ca := signingParent(v, parent, subject.Node, now)
+	return certifierOfVersion(v, parent, activeVersion(v, parent), subject, self, now)
+}
+
+// certifierOfVersion returns the CA certificate with which self may certify subject, and self's rank
+// among the nodes that may. It returns nil if self must not.
+func certifierOfVersion(v *state.View, parent lifecycle.KeyID, version uint64, subject *lifecycle.Instance, self lifecycle.NodeID, now lifecycle.Instant) (*lifecycle.CACert, int) {
+	ca := signingParentOfVersion(v, parent, version, subject.Node, now)
 	if ca == nil {
 		return nil, 0
 	}
@@ -25,7 +30,7 @@ func certifier(v *state.View, parent lifecycle.KeyID, subject *lifecycle.Instanc
 	case v.Version(subject.Key, subject.Version).Shared != nil: // it must not wait for one node of its parent
 		nodes = nil
 		for _, i := range v.Holders(parent, ca.Version) {
-			if signingParent(v, parent, i.Node, now).Node == i.Node {
+			if signingParentOfVersion(v, parent, version, i.Node, now).Node == i.Node {
 				nodes = append(nodes, i.Node)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/internal/calimits"
 	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -33,7 +34,7 @@ func noCACertificate(v *state.View, id lifecycle.KeyID) error {
 			return authority.Refuse(state.KeyRevoked, "chancery status reports what "+string(revoked.CA.Issuer)+" needs",
 				"%s cannot get a CA certificate: %s, a CA in its chain, was revoked or put on hold at %s", id, revoked.CA.Issuer, revoked.At)
 		}
-		if nodes := signersOf(v, is.Parent); len(nodes) > 0 {
+		if nodes := signersOf(v, is.Parent, calimits.CertifyingVersion(v, is, nil, v.Clock())); len(nodes) > 0 {
 			next, from = "chancery status", ": "+string(is.Parent)+" signs it, on "+strings.Join(nodes, " or ")+", which has to be up"
 		}
 	}
@@ -51,14 +52,10 @@ func revokedAbove(v *state.View, parent lifecycle.KeyID) (revoked *state.Revoked
 	return revoked
 }
 
-// signersOf names the nodes whose instances of a key may sign.
-func signersOf(v *state.View, id lifecycle.KeyID) (names []string) {
-	k := v.Key(id)
-	if k == nil || k.Active == 0 {
-		return nil
-	}
-	for _, i := range v.Instances(id, k.Active) {
-		if n := v.Node(i.Node); n != nil && i.MaySign(v.Version(id, k.Active)) {
+// signersOf names the nodes whose instances of a version may certify a CA.
+func signersOf(v *state.View, id lifecycle.KeyID, version uint64) (names []string) {
+	for _, i := range v.Instances(id, version) {
+		if n := v.Node(i.Node); n != nil && i.MayCertifyCAs(v.Version(id, version)) {
 			names = append(names, n.Name)
 		}
 	}

@@ -102,6 +102,10 @@ type Issuer struct {
 
 	// LimitsIndex is the last entry that may have narrowed the issuer's limits. From Format 10 on.
 	LimitsIndex uint64 `cbor:"12,keyasint,omitempty" json:",omitempty"`
+
+	// RootVersion is the version of Parent that was active at the last move, if Parent is a root that
+	// had rotated by then. Its earlier versions no longer certify the issuer. From Format 10 on.
+	RootVersion uint64 `cbor:"13,keyasint,omitempty" json:",omitempty"`
 }
 
 // CertificateBeforeMove returns the certificate that a key had while the issuer was external, in DER.

@@ -231,6 +231,20 @@ func (v *Version) MayUphold() bool {
 	return (v.State == Active || v.State == Deactivated || v.State == PreActivation && v.InTrustSet()) && !v.Distrusts()
 }
 
+// MayCertifyCAs reports whether a version of a root may sign the certificates of the cluster's own
+// CAs. It continues to do so after a rotation, because verifiers may trust no later version.
+func (v *Version) MayCertifyCAs() bool {
+	if v.State == Deactivated {
+		return v.InTrustSet() && v.Revocation == nil && v.DestroyAt == 0
+	}
+	return v.State.MaySign()
+}
+
+// MayCertifyCAs is the same for an instance. v is its version.
+func (i *Instance) MayCertifyCAs(v *Version) bool {
+	return v.MayCertifyCAs() && i.Condition == Ready && i.AdmittedAt != 0 && i.InTrustSet(v)
+}
+
 // MayIntroduce reports whether the version may sign a certificate request or a root's own
 // certificate. It may do so before it is active, because it cannot become active without a CA
 // certificate.

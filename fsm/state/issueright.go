@@ -178,6 +178,9 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 	if c.Profile == lifecycle.ProfileOCSP {
 		r.Use = ForNode
 	}
+	if ours && c.Profile == lifecycle.ProfileCA && x.KeepsCAsAfterRotation(c.Issuer) {
+		r.Use = ForOwnCA
+	}
 	if c.Test {
 		if o := x.checkTestIdentity(c); !o.OK() {
 			return o

@@ -18,6 +18,7 @@ const (
 	ForAnybody                    // timestamps, for whoever asks; the instance needs its certificate
 	ForTestToken                  // a JWT of a consumer's test identity, with the active version; the caller is that consumer
 	ForTestCertificate            // a certificate of a consumer's test identity, with the active version; the node itself asks
+	ForOwnCA                      // a root's certificate for a CA of the cluster, also with a version that a rotation has replaced
 )
 
 // SigningRequest says who asks for a signature, and with which key pair.
@@ -185,6 +186,9 @@ func (x *tx) allows(u Use, v *lifecycle.Version, i *lifecycle.Instance) (version
 	switch u {
 	case BeforeActive:
 		return v.MayIntroduce(), i != nil && i.MayIntroduce(v)
+	case ForOwnCA:
+		rootSigns := x.Key(v.Key).Active != 0 // suspending or deactivating the active version stops the whole root
+		return rootSigns && v.MayCertifyCAs(), i != nil && i.MayCertifyCAs(v)
 	case ForNode:
 		early := v.State == lifecycle.PreActivation && x.Cluster().Format < command.Format4
 		return v.MayUphold() && !early, i != nil && i.MayUphold(v) && !x.LeavesCRLsToOthers(i, v)

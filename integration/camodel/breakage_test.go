@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -68,7 +69,7 @@ func (w *world) afterSet(is *issuer, terms lifecycle.IssuerTerms) forecast {
 		next := slices.Clone(ch)
 		next[i] = ch[i].reissued(ch[i].key.limitsWith(terms), ch[i].NotAfter)
 		if is.Kind == lifecycle.IssuingIssuer {
-			return w.below(next[:i+1], is.Parent)
+			return w.belowParent(next[:i+1], is)
 		}
 		return []chain{next}
 	}
@@ -90,6 +91,17 @@ func (w *world) endOfNext(is *issuer) time.Time {
 	return w.clock.Now().Add(time.Duration(is.Terms.CAValidity) * time.Millisecond)
 }
 
+// belowParent is below for an issuer that is not moved, and so may stay with an earlier version of its root.
+func (w *world) belowParent(cas chain, is *issuer) []chain {
+	all := w.below(cas, is.Parent)
+	for _, k := range is.certifiers {
+		if w.format >= command.Format10 && k.issuer.Kind == lifecycle.RootIssuer && k.inState(lifecycle.Deactivated) {
+			all = append(all, slices.Concat(cas, k.currentChain()).toEachRoot()...)
+		}
+	}
+	return all
+}
+
 // below returns the chains that some CAs may get below an issuer: with the certificates of its active
 // version, and with the next one that its settings lead to.
 func (w *world) below(cas chain, name string) (all []chain) {
@@ -103,7 +115,7 @@ func (w *world) below(cas chain, name string) (all []chain) {
 	next := &certificate{name: name, key: k, signer: k}
 	cas = append(slices.Clip(cas), next.reissued(k.limitsWith(parent.Terms), w.endOfNext(parent)))
 	if parent.Kind == lifecycle.IssuingIssuer {
-		return append(all, w.below(cas, parent.Parent)...)
+		return append(all, w.belowParent(cas, parent)...)
 	}
 	return append(all, cas)
 }

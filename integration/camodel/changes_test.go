@@ -136,8 +136,10 @@ func (w *world) pathsAbove(k *caKey) (paths []path) {
 	if k.issuer.Kind != lifecycle.IssuingIssuer {
 		return []path{k.path()[1:]}
 	}
+	kept := w.keptRoot(k.issuer)
 	for _, parent := range w.keys {
-		if parent.caName() == k.issuer.Parent && parent.inState(lifecycle.Active) && w.mustIssue(parent) {
+		certifies := parent == kept || (kept == nil && parent.inState(lifecycle.Active))
+		if parent.caName() == k.issuer.Parent && certifies && w.mustIssue(parent) {
 			paths = append(paths, parent.path())
 		}
 	}
@@ -242,6 +244,7 @@ func (w *world) moveBelow(is, parent *issuer) bool {
 		return false
 	}
 	w.noteWarnings(said.result)
+	is.certifiers = w.activeKeys(parent)
 	if is.Kind == lifecycle.ExternalIssuer {
 		is.mayBeWider = true // its settings may replace the purposes that it retains
 		for _, i := range is.Instances {

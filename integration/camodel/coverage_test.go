@@ -46,7 +46,7 @@ var variants = strings.Fields(`singleton distributed shared escrow imported adop
 	outside-root-expires outside-root-expires-without-kit chain-ends-first late-leaf accepts-revoked accepts-leaked
 	repeats-constraint widens move-with-inherited-limits renewal-forbidden status-warning uncertifiable
 	settings-announced renewal-forbidden-by-settings revoke-by-node
-	exact-count-for-set exact-count-for-move exact-count-for-cross-sign compromise-revokes-key`)
+	exact-count-for-set exact-count-for-move exact-count-for-cross-sign compromise-revokes-key keeps-root-version`)
 
 // limitVerdicts must each be the cause of a refusal, of a warning about a cross-signer, and of a status.
 var limitVerdicts = []verdict{badName, badPurpose, tooLong}

@@ -47,24 +47,33 @@ func operationNamed(name string) *operation {
 
 // A scenario is a seed, and the kind of its history.
 type scenario struct {
-	seed    int
-	varied  bool // its CAs have different limits and lifetimes
-	retires bool // a key pair is revoked for a routine reason after the opening, while its CA still works
+	seed        int
+	varied      bool // its CAs have different limits and lifetimes
+	retires     bool // a key pair is revoked for a routine reason after the opening, while its CA still works
+	rotatesRoot bool // the steps of rootRotation follow the opening
 }
 
 // scenarioOf keeps the CAs of some seeds alike, because fewer of their changes are refused.
 func scenarioOf(seed int) scenario {
-	return scenario{seed: seed, varied: draw(seed, "varied")%4 != 0, retires: draw(seed, "retires")%4 == 0}
+	return scenario{seed: seed, varied: draw(seed, "varied")%4 != 0, retires: draw(seed, "retires")%4 == 0,
+		rotatesRoot: draw(seed, "rotates root")%8 == 0}
 }
 
 func (s scenario) history() []step {
 	history := s.withLimitChanges()
-	if !s.retires {
-		return history
+	var added []string
+	if s.retires {
+		added = append(added, "retire-key-pair")
+	}
+	if s.rotatesRoot {
+		added = append(added, strings.Fields(rootRotation)...)
 	}
 	last := slices.MaxFunc(history, func(a, b step) int { return a.id - b.id })
 	opening := len(strings.Fields(openings[s.seed%len(openings)]))
-	return slices.Insert(history, opening, step{last.id + 1, operationNamed("retire-key-pair")})
+	for i, name := range added {
+		history = slices.Insert(history, opening+i, step{last.id + 1 + i, operationNamed(name)})
+	}
+	return history
 }
 
 // withLimitChanges replaces the last steps of a varied history with changes of limits, anywhere after the opening.

@@ -139,6 +139,7 @@ func (r keyRevocation) String() string {
 
 func (r keyRevocation) apply(keys []*caKey) {
 	for _, k := range keys {
+		k.retired = true
 		if r.distrust || isCompromise(r.reason) {
 			k.end(r.reason)
 			k.revokedAsKey = true

@@ -60,6 +60,8 @@ type issuer struct {
 	mayBeWider    bool   // a change has replaced or removed one of them
 	movedWith     chain  // the last certificates of its keys from outside, if it was moved below an issuer
 
+	certifiers []*caKey // the keys of its parent that have certified it since its last move
+
 	confirmedCerts int // the number of CA certificates at that report
 	reportedIn     int // the step of that report
 }
@@ -78,6 +80,7 @@ type caKey struct {
 
 	retiredOn []string // the nodes on which it was revoked for a routine reason, and must still sign CRLs
 
+	retired      bool // it was revoked for any reason
 	revokedAsKey bool // by key revoke or key replace, and ended by that
 	compromised  bool
 	suspected    bool // a former parent has reported it as compromised
@@ -194,6 +197,7 @@ func (w *world) findSigners() {
 			c.signer = w.signerOf(c.Certificate)
 			w.note("    %s is signed by %s, with %s", c, c.signer, describeLimits(termsOf(c.Certificate)))
 			w.checkRepeats(c)
+			w.checkRootVersion(c)
 		}
 	}
 }

@@ -24,8 +24,12 @@ func init() {
 	declare(changing("issuer.move", wire.PathMoveIssuer, "Move an intermediate CA to another parent", (*call).moveIssuer,
 		effects(func(p *planned, c *command.MoveIssuer) {
 			is := p.v.Issuer(c.Issuer)
-			if is.Parent == c.Parent {
+			if p.v.MoveChangesNothing(is, c.Parent, p.v.Clock()) {
 				p.say("nothing would change, because %s is the parent of %s", c.Parent, c.Issuer)
+				return
+			}
+			if is.Parent == c.Parent {
+				p.say("version %d of %s would certify the existing keys of %s", p.v.Key(c.Parent).Active, c.Parent, c.Issuer)
 				return
 			}
 			p.say("%s would certify the existing keys of %s", c.Parent, c.Issuer)

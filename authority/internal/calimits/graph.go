@@ -94,9 +94,18 @@ func (g Graph) chainOfIssuer(name lifecycle.KeyID, changed []lifecycle.KeyID) ([
 }
 
 // activeRow returns a CA certificate of an issuer's active version, a trusted one if possible, or nil.
-func (g Graph) activeRow(name lifecycle.KeyID) (found *lifecycle.CACert) {
+func (g Graph) activeRow(name lifecycle.KeyID) *lifecycle.CACert {
+	k := g.View.Key(name)
+	if k == nil {
+		return nil
+	}
+	return g.rowOfVersion(name, k.Active)
+}
+
+// rowOfVersion is activeRow for any version.
+func (g Graph) rowOfVersion(name lifecycle.KeyID, version uint64) (found *lifecycle.CACert) {
 	for _, row := range g.View.CACerts(name) {
-		if row.Version != g.View.Key(row.Issuer).Active {
+		if row.Version != version {
 			continue
 		}
 		if g.View.CATrusted(row, g.Now) && g.View.RevokedInChain(row) == nil {
@@ -142,12 +151,22 @@ func (g Graph) nextChain(name lifecycle.KeyID, current []CA, changed []lifecycle
 			next.Limits = next.Limits.WithPurposesOf(former.Limits)
 		}
 	}
-	above, err := g.chainOfIssuer(parent, append(slices.Clip(changed), name))
+	above, err := g.chainOfCertifier(is, next.Row, parent, append(slices.Clip(changed), name))
 	if err != nil {
 		return nil, err
 	}
 	next.NotAfter = min(next.NotAfter, above[0].NotAfter)
 	return slices.Concat([]CA{next}, above), nil
+}
+
+// chainOfCertifier returns the chain of the key that signs an issuer's next certificate. is and have may be nil.
+func (g Graph) chainOfCertifier(is *lifecycle.Issuer, have *lifecycle.CACert, parent lifecycle.KeyID, changed []lifecycle.KeyID) ([]CA, error) {
+	if is != nil && g.Parents[is.Name] == "" {
+		if row := g.rowOfVersion(parent, CertifyingVersion(g.View, is, have, g.Now)); row != nil {
+			return g.chainOfKey(row, changed)
+		}
+	}
+	return g.chainOfIssuer(parent, changed)
 }
 
 func (g Graph) withCrossChain(direct []CA) ([]Chain, error) {

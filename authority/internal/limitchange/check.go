@@ -17,7 +17,7 @@ type Refusal struct{ Reason, Hint string }
 // CheckMove refuses a move that would drop a name constraint or a limit on purposes that the issuer's
 // settings lack. An inherited path length needs no refusal, because the settings of every CA have one.
 func CheckMove(g calimits.Graph, is *lifecycle.Issuer, parent lifecycle.KeyID) (*Refusal, error) {
-	if is.Kind == lifecycle.RootIssuer || (is.Kind == lifecycle.IssuingIssuer && is.Parent == parent) {
+	if is.Kind == lifecycle.RootIssuer || g.View.MoveChangesNothing(is, parent, g.Now) {
 		return nil, nil // Apply rejects the first, and ignores the second
 	}
 	above, err := g.IssuerChains(parent)

@@ -123,7 +123,7 @@ func replacesRetainedPurposes(is *lifecycle.Issuer, terms *lifecycle.IssuerTerms
 // Move reviews a move that CheckMove has accepted.
 func (r Review) Move(ctx context.Context, name, parent lifecycle.KeyID) []string {
 	is := r.View.Issuer(name)
-	if is.Kind == lifecycle.IssuingIssuer && is.Parent == parent {
+	if r.View.MoveChangesNothing(is, parent, r.Now) {
 		return nil // Apply ignores it
 	}
 	before, after := r.graph(), r.graph()

@@ -53,6 +53,9 @@ func newCmdIssuerMove() *cmdutil.Command {
 			certificates stay valid. New and renewed certificates chain to the new parent. Before
 			you run this command, make sure that verifiers trust the new parent's root.
 
+			After a root has rotated, its earlier version keeps certifying the CA. To switch to the
+			active version, pass the current parent.
+
 			The move is refused if it would drop a name constraint or extended key usage that the CA
 			inherits: first set it on the CA itself. A stricter parent causes a warning.
 

@@ -69,7 +69,7 @@ var eventTexts = map[string]string{
 	"issuer.cross_sign_requested": "A cross-certificate was requested for a root.",
 	"issuer.cross_signed":         "A root was cross-signed.",
 	"issuer.fenced":               "A change to a CA has taken effect. No node can sign with the CA's old settings.",
-	"issuer.moved":                "A CA was moved to another parent.",
+	"issuer.moved":                "A CA was moved to another parent, or to the active version of its root.",
 	"issuer.parent_crl_imported":  "The CRL of an external CA above one of the cluster's CAs was imported.",
 	"issuer.released":             "An external parent's CRL no longer has a CA certificate on hold.",
 	"issuer.revoked":              "An external parent's CRL revoked a CA certificate or put it on hold.",
