@@ -234,6 +234,7 @@ func (f *finder) pem(text []byte, begin int) (end int, ok bool) {
 	f.offset = begin
 	label, start, damaged := string(m[1]), begin+len(m[0]), false
 	var previous []byte
+	var readings pemReadings
 	first := len(f.finds)
 	for _, side := range []byte{notDiff, oldSide, newSide} {
 		body := pemBody(text, start, side)
@@ -256,12 +257,14 @@ func (f *finder) pem(text []byte, begin int) (end int, ok bool) {
 				end, ok = max(end, start+size), true
 			}
 		}
+		readings.note(side, body, f.finds[first:])
 		// Code may mention both labels, and a diff may omit the middle of a block.
 		for range stdBase64.runs(body, 0, len(body)) {
 			damaged = !bytes.Contains(body, []byte("\n@@ "))
 			break
 		}
 	}
+	f.finds = f.finds[:first+len(readings.withoutWrongReadings(f.finds[first:]))]
 	if !ok && damaged && strings.HasSuffix(label, "PRIVATE KEY") {
 		f.add(Find{Kind: Unreadable, Problem: "a private key is damaged, or in an unsupported encoding"})
 	}
