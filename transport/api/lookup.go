@@ -250,6 +250,9 @@ func (m *matcher) matchSubjectKey(query string) error {
 	var valid []wire.Match
 	var invalid wire.Match
 	add := func(match wire.Match) {
+		if match.Status == wire.MatchOnHold && match.ExpiresAt != 0 && m.statusOf(false, match.ExpiresAt.Instant()) == wire.MatchExpired {
+			match.Status = wire.MatchExpired // no release would make the key usable again
+		}
 		switch match.Query = query; {
 		case match.Status == wire.MatchGood || match.Status == wire.MatchOnHold:
 			if !slices.ContainsFunc(valid, func(other wire.Match) bool { return other.Name == match.Name && other.Owner == match.Owner }) {
@@ -358,7 +361,7 @@ func (m *matcher) certificateMatch(issuer lifecycle.KeyID, kid string, r *lifecy
 	held := r != nil && r.Reason == lifecycle.CertificateHold
 	match := wire.Match{Type: wire.MatchCertificate, Status: m.statusOf(r != nil && !held || m.issuerRevoked(kid), notAfter), Name: string(issuer),
 		ExpiresAt: wire.Time(notAfter), Final: r != nil && r.Reason.IsCompromise()}
-	if held && match.Status == wire.MatchGood {
+	if held && match.Status != wire.MatchRevoked { // signatures are verified with expired certificates too
 		match.Status = wire.MatchOnHold
 	}
 	return match

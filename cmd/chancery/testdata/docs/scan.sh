@@ -35,7 +35,7 @@ check_recipe() {
 	git checkout -q main
 	git clone -q --depth 1 "file://$PWD" ../clone
 	cd ../clone
-	refused 'incomplete' chancery scan --leaked --strict .
+	refused 'incomplete' chancery scan --leaked .
 	refused 'leaked and still valid' sh -e "$recipe"
 
 	# The same branch, in a shallow submodule of a shallow submodule.
@@ -50,9 +50,9 @@ check_recipe() {
 	done
 	git clone -q --depth 1 --recurse-submodules --shallow-submodules "file://$PWD" ../nested
 	cd ../nested
-	refused 'incomplete' chancery scan --leaked --strict .
+	refused 'incomplete' chancery scan --leaked .
 	refused 'leaked and still valid' sh -e "$recipe"
-	refused 'skipped: 0' chancery scan --leaked --strict .
+	refused 'skipped: 0' chancery scan --leaked .
 	popd
 	rm -rf "$work"
 }
@@ -65,6 +65,7 @@ check_hook() {
 	printf '\211PNG\r\n\32\n\0\0\0\rIHDR' >picture.png
 	git add picture.png
 	commit 'add a picture'
+	git commit -q --amend -m 'change only the message'
 	openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out site.key
 	chancery key import site --purpose token --file site.key --owner web@example.com --reason test
 	openssl pkcs12 -export -nocerts -inkey site.key -passout pass: -out site.p12

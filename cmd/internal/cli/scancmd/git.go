@@ -38,8 +38,6 @@ func isMaintenanceLock(src source) bool {
 func historyGap(root string, src source, entry fs.DirEntry, leaked bool) string {
 	name, isObjects := entry.Name(), isObjectDirectory(src.path)
 	switch {
-	case !leaked && isObjects:
-		return "git history is read only with --leaked"
 	case !leaked:
 		return ""
 	case src.linked && (src.gitObjects || isObjects || name == ".git"):
@@ -90,7 +88,7 @@ func (r *reader) listSubmodules(dotGit string) {
 
 // skipHistory lists a part of git's history that the scan misses.
 func (r *reader) skipHistory(path, reason string) {
-	r.matcher.addSkipped(skipped{place: place{Path: userinput.Redact(path)}, Reason: userinput.Redact(reason), StrictOnly: true})
+	r.matcher.addSkipped(skipped{place: place{Path: userinput.Redact(path)}, Reason: userinput.Redact(reason), tolerable: true})
 }
 
 // refersWithin reports whether the .git file of a submodule or worktree refers to a directory below root.

@@ -33,48 +33,48 @@ mkdir repo; cd repo; git init -q -b main; commit
 func TestRepositoriesAndArchives(t *testing.T) {
 	testenv.Tool(t, "git")
 	for name, c := range map[string]struct {
-		script, args string
-		revoked      bool
-		code, strict int
-		output       string
+		script, args  string
+		revoked       bool
+		lenient, code int
+		output        string
 	}{
 		"clean":               {script: "picture >p.png; commit; git gc -q", args: "--leaked repo", output: "matches: 0; skipped: 0"},
-		"loose object":        {script: "leak", args: "--leaked repo", code: 5, strict: 5, output: "repo/.git/objects/"},
-		"offset delta":        {script: "leak; git gc -q", args: "--leaked repo", code: 5, strict: 5, output: "file blob "},
-		"SHA-256 ID delta":    {script: "rm -rf .git; git init -q --object-format=sha256; leak; git -c repack.useDeltaBaseOffset=false gc -q", args: "--leaked repo/.git", code: 5, strict: 5, output: "skipped: 0"},
-		"archived repository": {script: "leak; git gc -q; tar czf ../repo.tgz .", args: "--leaked repo.tgz", code: 5, strict: 5, output: ".pack!blob "},
-		"merge commit":        {script: "git checkout -qb b; commit; git checkout -q main; git merge -q --no-ff --no-commit b; cp ../key .; commit; git log -p --all --text --diff-merges=first-parent >../diff", args: "--leaked diff", code: 5, strict: 5, output: "file key"},
+		"loose object":        {script: "leak", args: "--leaked repo", lenient: 5, code: 5, output: "repo/.git/objects/"},
+		"offset delta":        {script: "leak; git gc -q", args: "--leaked repo", lenient: 5, code: 5, output: "file blob "},
+		"SHA-256 ID delta":    {script: "rm -rf .git; git init -q --object-format=sha256; leak; git -c repack.useDeltaBaseOffset=false gc -q", args: "--leaked repo/.git", lenient: 5, code: 5, output: "skipped: 0"},
+		"archived repository": {script: "leak; git gc -q; tar czf ../repo.tgz .", args: "--leaked repo.tgz", lenient: 5, code: 5, output: ".pack!blob "},
+		"merge commit":        {script: "git checkout -qb b; commit; git checkout -q main; git merge -q --no-ff --no-commit b; cp ../key .; commit; git log -p --all --text --diff-merges=first-parent >../diff", args: "--leaked diff", lenient: 5, code: 5, output: "file key"},
 		"revoked in history":  {script: "leak", args: "--leaked repo", revoked: true, output: "revoked"},
-		"revoked in checkout": {script: "leak; cp ../key .; tar cf ../repo.tar .", args: "--leaked repo.tar", revoked: true, code: 5, strict: 5, output: "revoked"},
-		"without --leaked":    {script: "leak", args: "repo", strict: 1, output: "only with --leaked"},
-		"thin pack":           {script: "seq 900 >f; commit; seq 901 >f; commit; printf 'HEAD\\n^HEAD~\\n' | git pack-objects -q --thin --revs --stdout >.git/objects/pack/thin.pack", args: "--leaked repo", strict: 1, output: "run git -C repo repack -ad"},
-		"shallow clone":       {script: `leak; git clone -q --depth 1 "file://$PWD" ../clone`, args: "--leaked clone", strict: 1, output: "fetch the full history"},
-		"partial clone":       {script: `leak; git config uploadpack.allowFilter true; git clone -q --filter=blob:none "file://$PWD" ../clone`, args: "--leaked clone", strict: 1, output: "scan a full clone"},
-		"alternates":          {script: "leak; git clone -q --shared . ../clone", args: "--leaked clone", strict: 1, output: "elsewhere"},
-		"archived shallow":    {script: `leak; git clone -q --bare --depth 1 "file://$PWD" c; tar czf ../c.tgz c`, args: "--leaked c.tgz", strict: 1, output: "fetch the full history"},
-		"archived partial":    {script: `leak; git config uploadpack.allowFilter true; git clone -q --filter=blob:none "file://$PWD" c; tar cf ../c.tar c`, args: "--leaked c.tar", strict: 1, output: "scan a full clone"},
-		"archived alternates": {script: "leak; git clone -q --shared . c; tar cf ../c.tar c", args: "--leaked c.tar", strict: 1, output: "elsewhere"},
+		"revoked in checkout": {script: "leak; cp ../key .; tar cf ../repo.tar .", args: "--leaked repo.tar", revoked: true, lenient: 5, code: 5, output: "revoked"},
+		"without --leaked":    {script: "leak", args: "repo", output: "only with --leaked"},
+		"thin pack":           {script: "seq 900 >f; commit; seq 901 >f; commit; printf 'HEAD\\n^HEAD~\\n' | git pack-objects -q --thin --revs --stdout >.git/objects/pack/thin.pack", args: "--leaked repo", code: 1, output: "run git -C repo repack -ad"},
+		"shallow clone":       {script: `leak; git clone -q --depth 1 "file://$PWD" ../clone`, args: "--leaked clone", code: 1, output: "fetch the full history"},
+		"partial clone":       {script: `leak; git config uploadpack.allowFilter true; git clone -q --filter=blob:none "file://$PWD" ../clone`, args: "--leaked clone", code: 1, output: "scan a full clone"},
+		"alternates":          {script: "leak; git clone -q --shared . ../clone", args: "--leaked clone", code: 1, output: "elsewhere"},
+		"archived shallow":    {script: `leak; git clone -q --bare --depth 1 "file://$PWD" c; tar czf ../c.tgz c`, args: "--leaked c.tgz", code: 1, output: "fetch the full history"},
+		"archived partial":    {script: `leak; git config uploadpack.allowFilter true; git clone -q --filter=blob:none "file://$PWD" c; tar cf ../c.tar c`, args: "--leaked c.tar", code: 1, output: "scan a full clone"},
+		"archived alternates": {script: "leak; git clone -q --shared . c; tar cf ../c.tar c", args: "--leaked c.tar", code: 1, output: "elsewhere"},
 		"file named shallow":  {script: "echo water >shallow; tar cf ../c.tar shallow", args: "--leaked c.tar", output: "skipped: 0"},
-		"outer worktree":      {script: "leak; git worktree add -q ../tree", args: "--leaked tree", strict: 1, output: "elsewhere"},
+		"outer worktree":      {script: "leak; git worktree add -q ../tree", args: "--leaked tree", code: 1, output: "elsewhere"},
 		"inner worktree":      {script: "git worktree add -q tree", args: "--leaked repo", output: "skipped: 0"},
-		"linked objects":      {script: "leak; mv .git/objects ..; ln -s ../../objects .git", args: "--leaked repo", strict: 1, output: "elsewhere"},
-		"linked pack":         {script: "leak; git gc -q; mv .git/objects/pack/*.pack ../p; ln -s ../p p", args: "--leaked repo", strict: 1, output: "not through links"},
-		"xz in a directory":   {script: "xz >f.xz; commit", args: "--leaked repo", strict: 1, output: "xz -d"},
-		"xz in a diff":        {script: "xz >f.xz; staged", args: "--leaked diff", strict: 1, output: "xz -d"},
-		"xz as an argument":   {script: "xz >f.xz", args: "repo/f.xz", code: 1, strict: 1, output: "xz -d"},
-		"OpenPGP private key": {script: "pgp >k", args: "repo/k", strict: 1, output: "OpenPGP"},
+		"linked objects":      {script: "leak; mv .git/objects ..; ln -s ../../objects .git", args: "--leaked repo", code: 1, output: "elsewhere"},
+		"linked pack":         {script: "leak; git gc -q; mv .git/objects/pack/*.pack ../p; ln -s ../p p", args: "--leaked repo", code: 1, output: "not through links"},
+		"xz in a directory":   {script: "xz >f.xz; commit", args: "--leaked repo", code: 1, output: "xz -d"},
+		"xz in a diff":        {script: "xz >f.xz; staged", args: "--leaked diff", code: 1, output: "xz -d"},
+		"xz as an argument":   {script: "xz >f.xz", args: "repo/f.xz", lenient: 1, code: 1, output: "xz -d"},
+		"OpenPGP private key": {script: "pgp >k", args: "repo/k", code: 1, output: "OpenPGP"},
 		"picture in a diff":   {script: "picture >p.png; staged", args: "--leaked diff", output: "skipped: 0"},
-		"archive in a diff":   {script: "tar czf k.tgz -C .. key; staged", args: "--leaked diff", code: 5, strict: 5, output: "file k.tgz!key"},
-		"zip":                 {script: "cp ../key .; commit; git archive -o ../k.zip HEAD", args: "--leaked k.zip", code: 5, strict: 5, output: "skipped: 0"},
-		"keystore in a diff":  {script: "jks >k; staged", args: "--leaked diff", code: 1, strict: 1, output: "keytool"},
-		"archived keystore":   {script: "jks | gzip >k.gz", args: "--leaked repo", strict: 1, output: "keytool"},
-		"locked key in a jar": {script: "jar", args: "jars", strict: 1, output: "app.jar:1, file k: a private key is locked"},
-		"jar as an argument":  {script: "jar", args: "jars/app.jar", code: 1, strict: 1, output: "is locked"},
-		"locked key":          {script: "locked >k", args: "--leaked repo", code: 1, strict: 1, output: "is locked"},
-		"keystore in history": {script: "jks >k; commit; rm k", args: "--leaked repo", strict: 1, output: "keytool"},
+		"archive in a diff":   {script: "tar czf k.tgz -C .. key; staged", args: "--leaked diff", lenient: 5, code: 5, output: "file k.tgz!key"},
+		"zip":                 {script: "cp ../key .; commit; git archive -o ../k.zip HEAD", args: "--leaked k.zip", lenient: 5, code: 5, output: "skipped: 0"},
+		"keystore in a diff":  {script: "jks >k; staged", args: "--leaked diff", lenient: 1, code: 1, output: "keytool"},
+		"archived keystore":   {script: "jks | gzip >k.gz", args: "--leaked repo", code: 1, output: "keytool"},
+		"locked key in a jar": {script: "jar", args: "jars", code: 1, output: "app.jar:1, file k: a private key is locked"},
+		"jar as an argument":  {script: "jar", args: "jars/app.jar", lenient: 1, code: 1, output: "is locked"},
+		"locked key":          {script: "locked >k", args: "--leaked repo", lenient: 1, code: 1, output: "is locked"},
+		"keystore in history": {script: "jks >k; commit; rm k", args: "--leaked repo", code: 1, output: "keytool"},
 		"hex":                 {script: "od -An -tx1 ../key >k", args: "--leaked repo", output: "not searched: hex"},
 		"embedded gzip":       {script: "{ picture; seq 900 | cat - ../key | gzip; } >k", args: "--leaked repo -o json", output: "in the middle of a file"},
-		"empty stdin":         {args: "--leaked -", output: "stdin was empty"},
+		"empty stdin":         {args: "--leaked -", code: 1, output: "stdin was empty"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
@@ -86,7 +86,7 @@ func TestRepositoriesAndArchives(t *testing.T) {
 			if c.revoked {
 				match.Status = wire.MatchRevoked
 			}
-			for command, want := range map[string]int{"scan ": c.code, "scan --strict ": c.strict} {
+			for command, want := range map[string]int{"scan --strict=false ": c.lenient, "scan ": c.code} {
 				got := clitest.Run(t, node(t, new([]string), match), command+c.args)
 				if got.Code != want || !strings.Contains(got.Stdout+got.Stderr, c.output) {
 					t.Errorf("%s: got %+v, want exit code %d and %q", command+c.args, got, want, c.output)
@@ -138,6 +138,7 @@ func TestIncompleteClones(t *testing.T) {
 		"tag":                     {"hide; clone --single-branch --branch v1", single},
 		"no tags":                 {"hide_in_tag; clone --no-tags", "omits the tags"},
 		"bare and shallow":        {"hide; clone --bare --depth 1", "may have only one branch"},
+		"one revision":            {`hide; git init -q clone; cd clone; git config remote.origin.url "$url"; git fetch -q origin main; git checkout -q FETCH_HEAD; rm .git/FETCH_HEAD`, single},
 		"second remote":           {`git clone -q repo fork; hide; git clone -q fork clone; git -C clone remote add -f -t main up "$url"`, "some branches of up"},
 		"unfetched remote":        {`git clone -q repo fork; hide; git clone -q fork clone; git -C clone remote add up "$url"`, "up have not been fetched"},
 		"included refspec":        {`hide; clone --single-branch; mv .git/config .git/more; git config include.path more`, single},
@@ -164,17 +165,17 @@ func TestIncompleteClones(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			scan := scanClone(t, c.script)
-			if got := scan("clone"); got.Code != 0 {
-				t.Errorf("without --strict: got %+v, want exit code 0", got)
+			if got := scan("--strict=false clone"); got.Code != 0 {
+				t.Errorf("with --strict=false: got %+v, want exit code 0", got)
 			}
-			got := scan("--strict clone")
+			got := scan("clone")
 			if got.Code != 1 || !strings.Contains(got.Stderr, c.reason) {
 				t.Fatalf("got %+v, want exit code 1 and %q", got, c.reason)
 			}
 			for _, command := range remedy.FindAllStringSubmatch(got.Stderr, -1) {
 				shell(t, ".", command[1])
 			}
-			if got := scan("--strict clone"); got.Code != 5 || !strings.Contains(got.Stderr, "skipped: 0") {
+			if got := scan("clone"); got.Code != 5 || !strings.Contains(got.Stderr, "skipped: 0") {
 				t.Errorf("after the remedy: got %+v, want the key and nothing skipped", got)
 			}
 		})
@@ -184,6 +185,9 @@ func TestIncompleteClones(t *testing.T) {
 func TestGapsWithoutCommandForTheClone(t *testing.T) {
 	for name, c := range map[string]struct{ script, source, reason string }{
 		"negative refspec":    {"clone; git config --add remote.origin.fetch ^refs/heads/other", "clone", "negative refspec"},
+		"pulled from a URL":   {`git init -q clone; git -C clone pull -q "$url" main`, "clone", "is not a remote"},
+		"fetched from a URL":  {`git init -q clone; git -C clone fetch -q "$url" main`, "clone", "is not a remote"},
+		"removed remote":      {"clone --single-branch; git remote remove origin", "clone", "is not a remote"},
 		"bare, loose":         {"add app lib; git clone -q --bare app clone", "clone", "--recurse-submodules"},
 		"mirror, packed":      {"add app lib; clone --mirror; git gc -q", "clone", "--recurse-submodules"},
 		"no checkout":         {"add app lib; clone --no-checkout", "clone", "--recurse-submodules"},
@@ -196,11 +200,11 @@ func TestGapsWithoutCommandForTheClone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			scan := scanClone(t, c.script)
-			if got := scan("--strict " + c.source); got.Code != 1 || !strings.Contains(got.Stderr, c.reason) {
+			if got := scan(c.source); got.Code != 1 || !strings.Contains(got.Stderr, c.reason) {
 				t.Errorf("got %+v, want exit code 1 and %q", got, c.reason)
 			}
-			if got := scan(c.source); got.Code != 0 {
-				t.Errorf("without --strict: got %+v, want exit code 0", got)
+			if got := scan("--strict=false " + c.source); got.Code != 0 {
+				t.Errorf("with --strict=false: got %+v, want exit code 0", got)
 			}
 		})
 	}
@@ -213,6 +217,7 @@ func TestCompleteClones(t *testing.T) {
 		"of a tag":                     "clone --branch v1",
 		"bare":                         "clone --bare",
 		"mirror":                       "clone --mirror",
+		"pulled from itself":           "mv repo clone; cd clone; git checkout -qb b; commit; git checkout -q main; git pull -q --ff-only . b",
 		"of an empty origin":           "git init -q empty; git clone -q empty clone",
 		"before the first push":        "git init -q empty; mv repo clone; cd clone; git remote add origin ../empty; git fetch -q",
 		"pushed":                       "git init -q --bare empty; mv repo clone; cd clone; git remote add origin ../empty; git push -q origin main",
@@ -233,7 +238,7 @@ func TestCompleteClones(t *testing.T) {
 		"removed submodule":            "add app lib; (cd app; git rm -q --cached libs/lib; rm -rf libs/lib; commit); clone",
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := scanClone(t, script)("--strict clone"); got.Code != 0 {
+			if got := scanClone(t, script)("clone"); got.Code != 0 {
 				t.Errorf("got %+v, want exit code 0", got)
 			}
 		})
@@ -242,13 +247,13 @@ func TestCompleteClones(t *testing.T) {
 
 func TestMaintenanceLockIsNotOpened(t *testing.T) {
 	scan := scanClone(t, "clone")
-	want := scan("--strict clone")
+	want := scan("clone")
 	shell(t, "clone", ": >.git/objects/maintenance.lock")
-	if got := scan("--strict clone"); got.Code != 0 || got.Stderr != want.Stderr {
+	if got := scan("clone"); got.Code != 0 || got.Stderr != want.Stderr {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	shell(t, "clone", "cp ../key .git/objects/maintenance.lock")
-	if got := scan("--strict clone"); got.Code != 5 {
+	if got := scan("clone"); got.Code != 5 {
 		t.Errorf("with a key in the file: got %+v, want exit code 5", got)
 	}
 }
@@ -263,7 +268,7 @@ func TestUndetectableGapsAreMentioned(t *testing.T) {
 	} {
 		t.Run(script, func(t *testing.T) {
 			scan := scanClone(t, "hide; "+script)
-			if got := scan("--strict clone"); !strings.Contains(got.Stderr, limit) {
+			if got := scan("clone"); !strings.Contains(got.Stderr, limit) {
 				t.Errorf("got %+v, want %q", got, limit)
 			}
 			if got := scan("key"); strings.Contains(got.Stderr, limit) {

@@ -405,7 +405,7 @@ func TestUncheckedSecretsFail(t *testing.T) {
 				t.Errorf("skipped %+v", inv.Skipped)
 			}
 			if name != "JKS" {
-				scanJSON(t, node(t, new([]string)), 0, "repo")
+				scanJSON(t, node(t, new([]string)), 0, "--strict=false", "repo")
 			}
 		})
 	}

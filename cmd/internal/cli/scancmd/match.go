@@ -88,16 +88,16 @@ func newMatcher(leaked bool, flags string) *matcher {
 		listed: map[entry]int{}, privateKeys: map[string]*find{}, unrecorded: map[string][]pairing{}}
 }
 
-// skip lists something that was not checked. It fails the scan, unless it is in git's objects.
+// skip lists something that was not checked. Only a gap in git's objects is tolerable.
 func (m *matcher) skip(at place, reason string) {
-	m.addSkipped(skipped{place: at, Reason: reason, StrictOnly: at.History})
+	m.addSkipped(skipped{place: at, Reason: reason, tolerable: at.History})
 }
 
 func (m *matcher) addSkipped(s skipped) {
 	if len(m.report.Skipped) >= maxSkipped {
 		s.Place, s.Reason = scan.Place{}, "more was skipped than can be listed; scan it separately"
 	}
-	key := entry{s.Path, s.listedFile(), scan.Unreadable, fmt.Sprint(s.Reason, s.StrictOnly, s.Trusted)}
+	key := entry{s.Path, s.listedFile(), scan.Unreadable, fmt.Sprint(s.Reason, s.tolerable, s.Trusted)}
 	if _, ok := m.listed[key]; !ok {
 		m.listed[key] = len(m.report.Skipped)
 		m.report.Skipped = append(m.report.Skipped, s)
@@ -122,13 +122,13 @@ func (m *matcher) add(f find) error {
 	}
 	switch f.Kind {
 	case scan.Unreadable:
-		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: (f.inDirectory && f.InArchive) || f.History})
+		m.addSkipped(skipped{place: f.at, Reason: f.Problem, tolerable: (f.inDirectory && f.InArchive) || f.History})
 		return nil
 	case scan.Unopened:
-		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: f.inDirectory || f.InDiff || f.History})
+		m.addSkipped(skipped{place: f.at, Reason: f.Problem, tolerable: f.inDirectory || f.InDiff || f.History})
 		return nil
 	case scan.Unsupported:
-		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: true})
+		m.addSkipped(skipped{place: f.at, Reason: f.Problem, tolerable: true})
 		return nil
 	}
 	return m.enqueue(f)
@@ -376,6 +376,15 @@ func (m *matcher) matchJWT(f *find, found matches) {
 	}
 }
 
+// worst returns the first match that is revoked or withdrawn, or else on hold, or else the first of all.
+func worst(matches []wire.Match) wire.Match {
+	i := slices.IndexFunc(matches, func(match wire.Match) bool { return isDistrusted(match.Status) })
+	if i < 0 {
+		i = slices.IndexFunc(matches, func(match wire.Match) bool { return match.Status == wire.MatchOnHold })
+	}
+	return matches[max(0, i)]
+}
+
 // matchKey lists every use of a private key, because each needs its own revocation. Of a public key or
 // certificate, it lists the worst.
 func (m *matcher) matchKey(f *find, found matches) {
@@ -383,7 +392,11 @@ func (m *matcher) matchKey(f *find, found matches) {
 	for _, cert := range found.of(f.signed, wire.MatchCertificate) {
 		// Other matches do not count: revoking a key here has no effect on another CA's certificate for it.
 		f.revoked = f.revoked || isDistrusted(cert.Status)
+		held := cert.Status == wire.MatchOnHold
 		cert = expiring(cert, f.notAfter)
+		if held { // signatures are verified with expired certificates too
+			cert.Status = wire.MatchOnHold
+		}
 		if all = append(all, cert); cert.ID == "" && len(f.keyHashes) > 0 {
 			if pairs := m.unrecorded[f.keyHashes[0]]; !slices.ContainsFunc(pairs, func(p pairing) bool { return p.match.Query == cert.Query }) {
 				m.unrecorded[f.keyHashes[0]] = append(pairs, pairing{f, cert})
@@ -399,7 +412,7 @@ func (m *matcher) matchKey(f *find, found matches) {
 	}
 	if f.Kind != scan.PrivateKey {
 		if len(all) > 0 {
-			m.list(f, all[max(0, slices.IndexFunc(all, func(match wire.Match) bool { return isDistrusted(match.Status) }))])
+			m.list(f, worst(all))
 		}
 		return
 	}

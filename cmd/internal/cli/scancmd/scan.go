@@ -40,14 +40,12 @@ func NewCmdScan() *cmdutil.Command {
 
 			It omits what your roles do not let you read. Only an admin can identify every token.
 
-			The exit code is 5 if something is revoked or withdrawn, or with --leaked, if a secret
-			is still valid. Otherwise, it is 1 if something was skipped: it is unreadable or locked,
-			a file of more than 64 MiB in a directory, or with --leaked, a secret that you may not
-			identify. Arguments and stdin have no size limit.
+			The exit code is 5 if something is revoked, withdrawn or on hold, or with --leaked, if a
+			secret is still valid. In git's objects, only a valid secret gives 5.
 
-			In git's objects, only a valid secret gives 5. These give 1 only with --strict: what
-			is skipped in git's history, an unreadable archive within a directory or diff, a locked
-			key in an archive within a directory, and an OpenPGP private key.
+			Otherwise, it is 1 if anything was skipped: it is unreadable or locked, a file of more
+			than 64 MiB in a directory, or empty stdin, or with --leaked, a secret that you may not
+			identify, or history that a clone lacks. Arguments and stdin have no size limit.
 
 			With --all, it also lists the key pairs that the cluster does not manage, and compares
 			them with the --trusted sources, which have the same forms as a SOURCE. A key is exposed
@@ -57,7 +55,7 @@ func NewCmdScan() *cmdutil.Command {
 			no key gives 1, as does a private key of an unsupported type, such as OpenPGP or DSA.
 			-o cyclonedx prints the key pairs as a cryptographic bill of materials.`,
 		Examples: []string{
-			"chancery scan --leaked --strict . backup.tgz",
+			"chancery scan --leaked . backup.tgz",
 			"chancery scan /etc /opt/app tls://web.example.com:443",
 			"chancery scan --all --offline /opt/app image.tar",
 			"chancery scan --all --offline --leaked repo --trusted prod/authorized_keys",
@@ -65,7 +63,8 @@ func NewCmdScan() *cmdutil.Command {
 		ExtraFormats: []string{formatCycloneDX},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("leaked", "treat the sources as public: fail on valid secrets, and print the commands that revoke them"),
-			cmdutil.Bool("strict", "exit with 1 if anything is skipped, including archives and parts of git's history"),
+			cmdutil.Bool("strict", "exit with 1 if anything is skipped; --strict=false tolerates gaps in git's history, unreadable archives and empty stdin").
+				DefaultText("true"),
 			cmdutil.PasswordFile("password-file", "try the password in `FILE` on encrypted keys and PKCS#12 files"),
 			cmdutil.Bool("all", "include the keys that the cluster does not manage"),
 			cmdutil.StringSlice("trusted", "treat the keys in `SOURCE` as trusted by production; requires --all").ResemblesArguments(),
@@ -93,9 +92,10 @@ type item struct {
 
 type skipped struct {
 	place
-	Reason     string `json:"reason"`
-	StrictOnly bool   `json:"strict_only,omitempty"` // it affects the exit code only with --strict
-	Trusted    bool   `json:"trusted,omitempty"`     // it is in a trusted source
+	Reason  string `json:"reason"`
+	Trusted bool   `json:"trusted,omitempty"` // it is in a trusted source
+
+	tolerable bool // --strict=false lets the scan pass
 }
 
 type report struct {
@@ -122,6 +122,10 @@ var notSearched = []string{
 // notFetched is added to notSearched if the scan has read git's objects. A clone's files do not show every gap:
 // a bare clone of one branch, for example, has the same settings as one of a remote that has only that branch.
 const notFetched = "git branches, tags and submodules that were not fetched"
+
+// historyNeedsLeaked is added to notSearched if the scan has passed over git's objects. They are not listed as
+// skipped, because nothing in them fails a scan without --leaked.
+const historyNeedsLeaked = "git history, which is read only with --leaked"
 
 // An amount counts sources as they are stored: an archive is one file, with its compressed size.
 type amount struct {
@@ -184,10 +188,14 @@ func run(s *cmdutil.Session) error {
 	if r.readHistory {
 		result.NotSearched = append(result.NotSearched, notFetched)
 	}
+	if r.leftHistory {
+		result.NotSearched = append(result.NotSearched, historyNeedsLeaked)
+	}
 	if s.Bool("all") {
 		r.matcher.reportInventory(trusted)
 	}
-	verdict := result.verdict(s.Bool("leaked"), s.Bool("stale"), s.Bool("strict"))
+	strict := s.Bool("strict") || !s.IsSet("strict")
+	verdict := result.verdict(s.Bool("leaked"), s.Bool("stale"), strict)
 	printResult, summary := result.print, result.summary(verdict == nil)
 	if s.Bool("all") {
 		summary = result.inventorySummary(verdict == nil, s.Bool("offline"))
@@ -294,12 +302,14 @@ func isDistrusted(status wire.MatchStatus) bool {
 }
 
 func (r report) verdict(leaked, stale, strict bool) error {
-	var secrets, distrusted int
+	var secrets, distrusted, held int
 	for _, it := range r.Items {
 		if isDistrusted(it.Status) && !it.History {
 			distrusted++
 		} else if leaked && it.Kind.Secret() && isValid(it.Status) {
 			secrets++
+		} else if it.Status == wire.MatchOnHold && !it.History {
+			held++
 		}
 	}
 	switch exposed := r.count(statusExposed); {
@@ -309,12 +319,14 @@ func (r report) verdict(leaked, stale, strict bool) error {
 		return cmdutil.CheckFailedf("exposed keys: %d", exposed)
 	case secrets > 0:
 		return cmdutil.CheckFailedf("leaked and still valid: %d; revoked or withdrawn: %d", secrets, distrusted)
+	case held > 0:
+		return cmdutil.CheckFailedf("revoked or withdrawn: %d; on hold: %d", distrusted, held)
 	case distrusted > 0:
 		return cmdutil.CheckFailedf("revoked or withdrawn: %d", distrusted)
 	case stale:
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "incomplete", Exit: cmdutil.ExitUnavailable,
 			Message: "the result is inconclusive, because the node may lack recent keys and revocations", Hint: "scan again without --stale"}}
-	case slices.ContainsFunc(r.Skipped, func(s skipped) bool { return strict || !s.StrictOnly }):
+	case slices.ContainsFunc(r.Skipped, func(s skipped) bool { return strict || !s.tolerable }):
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "incomplete", Message: fmt.Sprintf("the scan is incomplete: %d skipped", len(r.Skipped))}}
 	}
 	return nil

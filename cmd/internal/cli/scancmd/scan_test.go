@@ -93,6 +93,16 @@ func scanJSON(t *testing.T, handle http.HandlerFunc, code int, args ...string) (
 	return r
 }
 
+func TestHoldFailsTheScan(t *testing.T) {
+	t.Chdir(t.TempDir())
+	check(t, os.WriteFile("key", keyPEM, 0o600))
+	held := ourKey
+	held.Status = wire.MatchOnHold
+	scanJSON(t, node(t, new([]string), ourKey), 0, "key")
+	scanJSON(t, node(t, new([]string), held), 5, "key")
+	scanJSON(t, node(t, new([]string), held), 5, "--strict=false", "key")
+}
+
 func TestLoginNeedsNoKID(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, test := range []struct {

@@ -48,6 +48,7 @@ type reader struct {
 	progress    *cmdutil.Progress
 	err         error // of a lookup
 	readHistory bool  // the scan has entered a git repository
+	leftHistory bool  // it has passed over one, without --leaked
 
 	trustedPaths []string // absolute, and without links
 }
@@ -140,8 +141,8 @@ func (r *reader) readStdin() error {
 	result := &r.matcher.report
 	before := result.Read.Bytes
 	err := r.read(source{path: "-"}, r.session.In)
-	if err == nil && result.Read.Bytes == before {
-		result.Warnings = append(result.Warnings, "stdin was empty; check that the command before the pipe succeeded")
+	if err == nil && result.Read.Bytes == before && !r.scanner.Trusted { // a trusted source fails for having no key
+		r.matcher.addSkipped(skipped{place: place{Path: "-"}, Reason: "stdin was empty; check that the command before the pipe succeeded", tolerable: true})
 	}
 	return err
 }
@@ -170,10 +171,12 @@ func (r *reader) readPath(root string) error {
 			if r.scanner.Trusted {
 				return fs.SkipDir
 			}
-			objects = filepath.Clean(path) + string(filepath.Separator)
-			if r.matcher.leaked {
-				repo = r.enterRepository(filepath.Join(path, ".."))
+			if !r.matcher.leaked {
+				r.leftHistory = true
+				return fs.SkipDir
 			}
+			objects = filepath.Clean(path) + string(filepath.Separator)
+			repo = r.enterRepository(filepath.Join(path, ".."))
 		}
 		src := source{path: path, inDirectory: true, linked: entry.Type()&fs.ModeSymlink != 0}
 		src.gitObjects = objects != "" && strings.HasPrefix(path, objects)

@@ -14,7 +14,7 @@ import (
 )
 
 // This file reads the sources of --trusted. A key that is missed there would make an exposed key look
-// harmless, so every gap fails the scan, even without --strict.
+// harmless, so every gap fails the scan, even with --strict=false.
 
 var (
 	errNoTrustedKey    = errors.New("it contains no key or certificate, except perhaps in comments and @revoked lines")

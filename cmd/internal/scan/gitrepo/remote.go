@@ -31,6 +31,7 @@ type remote struct {
 	name     string
 	url      string
 	only     bool // the repository has no other remote
+	checkout bool // the repository has a working tree
 	refspecs []string
 	noTags   bool
 	included bool // its refspecs may be in an included file
@@ -40,9 +41,10 @@ type remote struct {
 // remotesOf returns the remotes in the order of their first setting.
 func remotesOf(settings []setting) (remotes []*remote) {
 	byName := map[string]*remote{}
+	checkout := hasWorkingTree(settings)
 	named := func(name string) *remote {
 		if byName[name] == nil {
-			byName[name] = &remote{name: name}
+			byName[name] = &remote{name: name, checkout: checkout}
 			remotes = append(remotes, byName[name])
 		}
 		return byName[name]
@@ -99,12 +101,12 @@ func excludesHistory(refspec string) bool {
 	})
 }
 
-// configuredGaps returns what the remote's settings leave out. A bare clone has no refspec, whether or
-// not it has all branches.
+// configuredGaps returns what the remote's settings leave out. Only a bare clone may do without a refspec
+// for all branches: it has none, whether or not it is complete.
 func (r *remote) configuredGaps() (reasons []string) {
-	if len(r.refspecs) > 0 && !anyCovers(r.refspecs, branchPrefix) {
+	if (r.checkout || len(r.refspecs) > 0) && !anyCovers(r.refspecs, branchPrefix) {
 		reason := singleBranch
-		if r.included { // git fails to replace a refspec that is in another file
+		if r.included || len(r.refspecs) == 0 { // git fails to replace a refspec that is not in its own file
 			reason = strings.Replace(reason, "set-branches", "set-branches --add", 1)
 		}
 		reasons = append(reasons, r.explain(reason))
@@ -138,6 +140,9 @@ func RemoteGaps(dir string) (reasons []string) {
 	remotes := remotesOf(config.settings)
 	if err != nil || len(remotes) > maxRemotes {
 		return []string{unreadableConfig}
+	}
+	if len(remotes) == 0 && hasWorkingTree(config.settings) && hasFetched(dir) {
+		return []string{noRemote}
 	}
 	for _, r := range remotes {
 		r.included = config.files > 1
