@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -22,6 +23,9 @@ type ClusterStatus struct {
 	// OlderSnapshotClient is the principal for whose downloads this node postpones the format raise, or "".
 	// Nodes do not report it to each other, because older ones reject unknown fields.
 	OlderSnapshotClient string
+
+	// Deprecated has the deprecated requests of each node that has responded. It is nil if none was asked.
+	Deprecated map[lifecycle.NodeID]deprecated.Report
 }
 
 // NodeHealth is what one node last reported about itself. Missing values are nil.

@@ -21,7 +21,7 @@ const teamsGuide = "docs/guides/teams.md#give-a-team-its-own-ca"
 func (s Status) Notices() []Finding {
 	p := &problems{Status: s}
 	p.run(AboutCertificates, p.delegatedProfiles, p.certificateNotices)
-	p.run(AboutPrincipals, p.teamCAs, p.teamHeldKeys, p.teamRules, p.postponedRaise)
+	p.run(AboutPrincipals, p.teamCAs, p.teamHeldKeys, p.teamRules, p.postponedRaise, p.deprecatedRequests)
 	p.run(AboutCluster, func() { p.unconfirmedKeys(false) })
 	p.run(AboutCluster, p.flappingLinks, p.missingRegions, p.regionLosses, p.leaderRegions)
 	p.run(AboutCluster, func() { p.slowDisks(false) })

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/pki"
@@ -377,6 +378,16 @@ var ruleCases = []ruleCase{
 	{"profile_invalid", nil, setProfile(func(*lifecycle.ProfileTerms) {})},
 	{"profile_any_purpose", warns(certificates, "vpn", "including code signing"), setProfile(func(t *lifecycle.ProfileTerms) { t.ExtendedUsage = nil })},
 	{"profile_any_purpose", nil, setProfile(func(*lifecycle.ProfileTerms) {})},
+
+	// Deprecated requests.
+	{"vault_role_unknown", warns(principals, "app", "the Vault role ops of the SSH key people"), unknownRole},
+	{"vault_role_unknown", nil, createdRole},
+	{"vault_role_unknown", nil, servedDeprecated(command.Format10, deprecated.UnknownSSHRole, "ops")},
+	{"jwt_claims_deprecated", warns(principals, "app", `"EXP"`), servedDeprecated(command.Format9, deprecated.ClaimName, "EXP")},
+	{"jwt_claims_deprecated", warns(principals, "app", "not a string"), servedDeprecated(command.Format9, deprecated.ClaimType, "sub")},
+	{"jwt_claims_deprecated", warns(principals, "app", "TTL"), servedDeprecated(command.Format9, deprecated.LaterExpiry, "exp")},
+	{"deprecated_requests_unlisted", warns(principals, "", "from node2"), func(w *world) { unknownRole(w); delete(w.status.Known.Deprecated, w.nodes[1]) }},
+	{"deprecated_requests_unlisted", nil, unknownRole},
 
 	// Identity providers.
 	{"idp_no_keys", warns(principals, "github", "withdrawn all its keys"), func(w *world) {

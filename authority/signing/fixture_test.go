@@ -105,10 +105,12 @@ var errDisk = errors.New("disk full")
 
 // build makes a signer for a node with the principals robot (signer:ci*) and boss
 // (admin of all), and the key ci.
-func build(t testing.TB) *fixture {
+func build(t testing.TB) *fixture { return buildInFormat(t, command.MaxFormat) }
+
+func buildInFormat(t testing.TB, format uint64) *fixture {
 	t.Helper()
 	f := &fixture{t: t, ledger: ledgertest.New(t), store: hsmtest.NewFault(hsmtest.Soft(t))}
-	ledgertest.Genesis(t, f.ledger, "n1", "node2")
+	ledgertest.GenesisIn(t, f.ledger, format, "n1", "node2")
 	f.audit = &recorder{store: f.store}
 	f.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "robot", Kind: lifecycle.Service, Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "ci*"}}}})
 	hash := authority.HashToken("chy_robot")

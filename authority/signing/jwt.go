@@ -36,7 +36,8 @@ type Token struct {
 // SignJWT checks claims against the key's policy, completes them and signs. Chancery alone
 // decides the header: alg is the key's, kid the instance's, and typ one from the policy.
 // A key with a certificate also gets x5t and x5t#S256.
-// typ "" means the policy's first. ttl 0 means as in the claims, or else five minutes.
+// typ "" means the policy's first. The token expires at the earlier of ttl and the claim exp, or after
+// five minutes if there is neither.
 func (s *Signer) SignJWT(ctx context.Context, req Request, claims []byte, typ string, ttl lifecycle.Milliseconds) (*Token, error) {
 	j, typ, err := s.admitJWT(req, typ)
 	if err != nil {
@@ -78,11 +79,13 @@ func (s *Signer) admitJWT(req Request, typ string) (*job, string, error) {
 
 // signClaims checks and completes the claims of an admitted request, and signs them.
 func (s *Signer) signClaims(ctx context.Context, j *job, claims claimSet, typ string, ttl lifecycle.Milliseconds) (*Token, error) {
-	if err := claims.checkNames(); err != nil {
+	now := s.Clock().Unix()
+	tolerated, err := claims.checkRegistered(j, now, ttl)
+	if err != nil {
 		return nil, err
 	}
 	set := claims.values
-	expires, err := completeClaims(j.right.Key, set, s.Clock().Unix(), ttl)
+	expires, err := completeClaims(j.right.Key, set, now, ttl)
 	if err != nil {
 		return nil, err
 	}
@@ -106,6 +109,9 @@ func (s *Signer) signClaims(ctx context.Context, j *job, claims claimSet, typ st
 	raw, err := JOSESignature(sig.Alg, sig.Bytes)
 	if err != nil {
 		return nil, err
+	}
+	for _, r := range tolerated {
+		s.Deprecated.Add(r, lifecycle.Instant(now*1000))
 	}
 	return &Token{Signature: sig, Claims: set, Type: typ, HeaderKID: kid, ExpiresAt: expires, Compact: string(signing) + "." + base64.RawURLEncoding.EncodeToString(raw)}, nil
 }

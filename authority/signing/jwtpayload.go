@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -35,24 +34,6 @@ func parsePayload(encoded string) (claimSet, error) {
 		return claimSet{}, err
 	}
 	return claimSet{values: values, payload: payload, sent: maps.Clone(values)}, nil
-}
-
-// checkedClaims are the claims that completeClaims checks.
-var checkedClaims = []string{"iss", "aud", "iat", "nbf", "exp"}
-
-// checkNames refuses a claim that could override a checked one. Some verifiers, such as those
-// that use encoding/json, ignore letter case and take the last match, so "EXP" after "exp" would
-// evade the policy. Chancery sorts the claims that it encodes, while a payload can have any order.
-func (c claimSet) checkNames() error {
-	for name := range c.values {
-		for _, checked := range checkedClaims {
-			mayFollow := c.payload != nil || name > checked
-			if mayFollow && name != checked && strings.EqualFold(name, checked) {
-				return authority.Refuse(state.ClaimsRefused, "rename the claim", "some verifiers would read the claim %q as %s", name, checked)
-			}
-		}
-	}
-	return nil
 }
 
 // encode returns the JSON to sign, once completeClaims has run on the values.

@@ -106,7 +106,6 @@ func TestClaimCannotOverrideIssuer(t *testing.T) {
 	f.create("ci-tokens", lifecycle.ForToken, lifecycle.ES256, func(p *lifecycle.Policy) { p.Issuer = "https://issuer.test" })
 	_, err := f.signer.SignJWT(ctx, f.request("ci-tokens"), []byte(`{"i\u017fs":"other"}`), "", 0)
 	code(t, err, "claims_refused")
-	if _, err := f.signer.SignJWT(ctx, f.request("ci-tokens"), []byte(`{"ISS":"other"}`), "", 0); err != nil {
-		t.Errorf("a name that sorts before iss: %v", err)
-	}
+	_, err = f.signer.SignJWT(ctx, f.request("ci-tokens"), []byte(`{"ISS":"other"}`), "", 0)
+	code(t, err, "claims_refused")
 }

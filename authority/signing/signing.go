@@ -30,6 +30,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/internal/signqueue"
 	"github.com/chancery-project/chancery/fsm/fault"
@@ -82,6 +83,8 @@ type Config struct {
 	Generating func(since time.Time) bool
 	// ObserveSignature, if set, receives the time that Store took for each signature.
 	ObserveSignature func(time.Duration)
+	// Deprecated, if set, receives the requests for JWTs that only an earlier format allows.
+	Deprecated *deprecated.Log
 }
 
 // Signer signs with this node's instances.

@@ -39,7 +39,7 @@ func (d *Daemon) startAuthority(ctx context.Context) (err error) {
 	d.metrics.MustRegister(signatureTimes)
 	d.signer = signing.New(signing.Config{Ledger: d.node, Lease: d.node, Store: d.store, Audit: d.journal, Clock: time.Now, Elapsed: elapsed, Usable: d.usable, CheckClock: d.node.CheckClock,
 		Record: d.reporter.recordSignatures, Sealed: d.seals.Covering,
-		BetterNode: d.betterNode, CheckSpace: d.checkSpace,
+		BetterNode: d.betterNode, CheckSpace: d.checkSpace, Deprecated: &d.deprecated,
 		Generating: d.provision.GeneratingSince, ObserveSignature: func(took time.Duration) { signatureTimes.Observe(took.Seconds()) },
 		Limits: hsm.Config{Driver: d.store.Driver(), Concurrency: d.config.KeyStore.Concurrency, QueueMax: d.config.KeyStore.QueueMax}})
 	d.releasing.Store(d.signer)

@@ -185,6 +185,7 @@ func (f *peerFixture) matrix() matrix {
 		{verb: "answer-challenge", want: trusted, request: literal(`{"challenge":"expired","consumer":"app","instance":"host","key":"strict"}`)},
 		{verb: "answer-challenges", want: trusted, request: literal(`[{"challenge":"expired","consumer":"app","instance":"host","key":"strict"}]`)},
 		{verb: "list-unregistered", want: trusted, request: literal(`{}`)},
+		{verb: "list-deprecated", want: trusted, request: literal(`{}`)},
 		{verb: "report-fetches", want: trusted, request: func(t *testing.T, _ subject) string {
 			return toJSON(t, []consumer.Fetch{{Consumer: "app", Instance: "host", Key: "strict", Digest: must(f.n1.sets.Set(f.view(), "strict"))(t).Digest}})
 		}},

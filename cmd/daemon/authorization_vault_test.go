@@ -139,7 +139,7 @@ func (f *tenantFixture) vaultMatrix(t *testing.T) matrix {
 			return f.callVault(t, "", http.MethodGet, path, "").showing(string(f.target(c).leaf.SerialNumber.Bytes()))
 		}},
 
-		{"ssh POST sign/*", allUsers, only(signers), send("POST $t/ssh/sign/any", `{"public_key":$sshKey,"cert_type":"host","valid_principals":"$t.test"}`)},
+		{"ssh POST sign/*", allUsers, only(signers), send("POST $t/ssh/sign/ssh-host", `{"public_key":$sshKey,"cert_type":"host","valid_principals":"$t.test"}`)},
 		{"ssh GET config/ca", allTenants, everyone, send("GET $t/ssh/config/ca", "")},
 		{"ssh GET public_key", allTenants, everyone, send("GET $t/ssh/public_key", "")},
 

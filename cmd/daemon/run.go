@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/authority/audit/maintenance"
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/authority/consumer"
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/provision"
@@ -115,6 +116,8 @@ type Daemon struct {
 
 	spaceTrouble string
 	forecast     atomic.Pointer[disk.Forecast] // see diskForecast
+
+	deprecated deprecated.Log
 }
 
 // Signer returns the signer of this node, for programs that run a node without its
@@ -251,6 +254,7 @@ func (d *Daemon) startPeers() error {
 	serveACME(d.peers, d.acmeHTTP, d.acmeRing, d.node.View)
 	serveArchive(d.peers, d.archiver.Load())
 	serveConsumers(d.peers, d.signer, d.consumers)
+	d.serveDeprecated(d.peers)
 	serveTestTokens(d.peers, d.signer)
 	serveCRLs(d.peers, d.crls)
 	d.serveMembers()

@@ -19,7 +19,7 @@ func (d *Daemon) startVault(ctx context.Context, public http.Handler, config *tl
 	if err != nil {
 		return err
 	}
-	h := vault.New(vault.Config{API: d.api.Handler(), Public: public, Ledger: d.node, Clock: time.Now, Logger: d.log})
+	h := vault.New(vault.Config{API: d.api.Handler(), Public: public, Ledger: d.node, Clock: time.Now, Logger: d.log, Deprecated: &d.deprecated})
 	return d.serveTranslator(ctx, "Vault's clients", d.config.Listen.Vault, h,
 		transport.ServerOptions{TLS: config, PlainToo: true, Proxies: proxies, MaxConnections: connections})
 }

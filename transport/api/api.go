@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/authority/acme"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/consumer"
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/provision"
@@ -83,6 +84,8 @@ type Config struct {
 	Tally func(kid string) (usage.Count, bool)
 	// Cluster returns what the cluster layer knows about the nodes.
 	Cluster func(ctx context.Context) ClusterStatus
+	// Deprecated collects the deprecated requests that the known nodes have served; nil = none are reported.
+	Deprecated func(ctx context.Context, known ClusterStatus) map[lifecycle.NodeID]deprecated.Report
 	// Fencing returns how far an open fence is. Only the leader that waits for the fence
 	// knows that; otherwise it returns nil. complete is 0, or when every node had stopped, if
 	// callers may learn that before it is recorded.

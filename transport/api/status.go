@@ -10,6 +10,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
@@ -88,6 +89,9 @@ func (c *call) statusInput(ctx context.Context, mayRead func(lifecycle.KeyID) bo
 	var known ClusterStatus
 	if c.Cluster != nil {
 		known = c.Cluster(ctx)
+	}
+	if c.Deprecated != nil && deprecated.Allowed(c.snap.View) {
+		known.Deprecated = c.Deprecated(ctx, known)
 	}
 	c.outages = known.Outages(c.snap.View)
 	l, bounds, fences := c.Service.Ledger(), authority.BoundsOf(c.snap.View), c.openFences(mayRead)

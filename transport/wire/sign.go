@@ -83,7 +83,7 @@ type Signatures struct {
 // claims that contradict the policy.
 type JWTRequest struct {
 	Claims json.RawMessage        `json:"claims"`
-	TTL    lifecycle.Milliseconds `json:"ttl,omitempty"` // "5m"; 0 = as in the claims, otherwise the longest that the policy allows
+	TTL    lifecycle.Milliseconds `json:"ttl,omitempty"` // "5m"; an earlier exp in the claims wins; with neither, five minutes
 	Type   string                 `json:"typ,omitempty"` // "" = the first one in the policy
 
 	// Payload is an alternative to Claims for callers that assemble the token themselves: the claims

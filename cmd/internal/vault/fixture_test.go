@@ -13,12 +13,14 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/cmd/internal/inproc/inproctest"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/public"
@@ -40,12 +42,19 @@ type fixture struct {
 	log     strings.Builder
 }
 
+// newFixture returns a fixture with the SSH role ops.
 func newFixture(t testing.TB) *fixture {
-	f := &fixture{PKI: pkitest.NewPKI(t, 1), journal: new(inproctest.Journal)}
+	f := newFixtureWithoutRoles(t, command.MaxFormat)
+	f.Ledger.Must(t, &command.SetProfile{Name: "ops", Terms: sshLoginTerms(compose.SSHExtensions()...)})
+	return f
+}
+
+func newFixtureWithoutRoles(t testing.TB, format uint64) *fixture {
+	f := &fixture{PKI: pkitest.NewPKIWithFormat(t, format, 1), journal: new(inproctest.Journal)}
 	l, logger := f.Ledger, slog.New(slog.NewTextHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	clock := l.Clock().Now
 	inner := inproctest.NewAPI(t, f.PKI, f.journal, logger)
-	f.handler = New(Config{Ledger: l, Clock: clock, Logger: logger,
+	f.handler = New(Config{Ledger: l, Clock: clock, Logger: logger, Deprecated: new(deprecated.Log),
 		Public: public.New(public.Config{Ledger: l, Clock: clock, Logger: logger, Ready: func(string) error { return f.ready }}),
 		API: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			f.inner = append(f.inner, r)

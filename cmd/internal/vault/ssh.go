@@ -2,11 +2,11 @@ package vault
 
 import (
 	"cmp"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
@@ -37,11 +37,14 @@ func (c *call) signSSH() error {
 	if in.Profile, err = c.sshProfile(role, usage); err != nil {
 		return err
 	}
-	if len(in.Logins)+len(in.Hosts) == 0 {
-		var who wire.WhoAmI
+	var who wire.WhoAmI
+	hasNames := len(in.Logins)+len(in.Hosts) > 0
+	if !hasNames || in.Profile == "" {
 		if err := c.get(wire.PathWhoAmI, &who); err != nil {
 			return err
 		}
+	}
+	if !hasNames {
 		in.Logins = []string{who.Principal}
 	}
 	var cert wire.SSHCertificate
@@ -49,31 +52,43 @@ func (c *call) signSSH() error {
 		return err
 	}
 	if in.Profile == "" {
-		c.warnings = append(c.warnings, fmt.Sprintf("role %s has no SSH profile, so the default profile %s was used: to restrict the role, run chancery profile set %s-%[1]s",
-			role, cert.Profile, c.target))
+		c.Deprecated.Add(deprecated.Request{Kind: deprecated.UnknownSSHRole, Key: lifecycle.KeyID(c.target), Name: role, Caller: who.Principal}, c.now())
 	}
 	return c.respond(object{"signed_key": cert.Certificate, "serial_number": cert.Serial})
 }
 
-// sshProfile returns the profile for a role, or "" for the default one. The default may allow more
-// than any role, so it applies only while the key has no profile of its own for this usage.
+// sshProfile returns the profile for a role. While deprecated requests are allowed, an unknown role gets "",
+// for the default profile, unless the key has a profile of its own for this usage.
 func (c *call) sshProfile(role, usage string) (string, error) {
-	if name := c.target + "-" + role; c.isKeyProfile(c.view, name) {
+	if name := c.findSSHProfile(c.view, role); name != "" {
 		return name, nil
-	}
-	if isSSHProfile(c.view, role) {
-		return role, nil
 	}
 	v, err := c.freshView() // an old state may lack the profiles
 	if err != nil {
 		return "", err
 	}
-	for _, p := range v.Profiles() {
-		if c.isKeyProfile(v, p.Name) && slices.Contains(p.Usage, usage) && !c.belongsToOtherKey(v, p.Name) {
-			return "", wire.Errorf(wire.ProfileNotFound, "unknown role: there is no SSH profile %s-%s or %[2]s", c.target, role).WithHint("chancery profile list")
-		}
+	if name := c.findSSHProfile(v, role); name != "" {
+		return name, nil
 	}
-	return "", nil
+	restrictsKey := func(p *lifecycle.Profile) bool {
+		return c.isKeyProfile(v, p.Name) && slices.Contains(p.Usage, usage) && !c.belongsToOtherKey(v, p.Name)
+	}
+	if deprecated.Allowed(v) && !slices.ContainsFunc(v.Profiles(), restrictsKey) {
+		return "", nil
+	}
+	return "", wire.Errorf(wire.ProfileNotFound, "unknown role: there is no SSH profile %s-%s or %[2]s", c.target, role).
+		WithHint("check the role's name, or create it: chancery profile set " + c.target + "-" + role + " --file FILE")
+}
+
+// findSSHProfile returns the name of a role's profile, or "" if there is none.
+func (c *call) findSSHProfile(v *state.View, role string) string {
+	if name := c.target + "-" + role; c.isKeyProfile(v, name) {
+		return name
+	}
+	if isSSHProfile(v, role) {
+		return role
+	}
+	return ""
 }
 
 // isKeyProfile reports whether name is an SSH profile of the form KEY-ROLE. The defaults ssh-login and

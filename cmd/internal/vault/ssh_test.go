@@ -9,17 +9,22 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
-func (f *fixture) addSSHProfile(t *testing.T, name string, extensions ...string) {
+func sshLoginTerms(extensions ...string) lifecycle.ProfileTerms {
 	terms := pki.Builtin(lifecycle.ProfileSSHLogin).Terms
 	terms.Names = []lifecycle.NameRule{{Requester: "app", Logins: []string{"app"}}}
 	terms.ExtendedUsage = extensions
-	f.Ledger.Must(t, &command.SetProfile{Name: name, Terms: terms})
+	return terms
+}
+
+func (f *fixture) addSSHProfile(t *testing.T, name string, extensions ...string) {
+	f.Ledger.Must(t, &command.SetProfile{Name: name, Terms: sshLoginTerms(extensions...)})
 }
 
 // sshRequest returns a valid body, in which field overrides any of the same name.
@@ -34,12 +39,28 @@ func (r *reply) sshCertificate(t *testing.T) *ssh.Certificate {
 }
 
 func TestUnknownSSHRole(t *testing.T) {
-	f := newFixture(t)
+	f := newFixtureWithoutRoles(t, command.MaxFormat)
+	for _, certType := range []string{"user", "host"} {
+		body := sshRequest(t, `"cert_type":"`+certType+`"`)
+		if r := f.expect(t, http.StatusBadRequest, appToken, "POST ssh/sign/sftp_only", body); !strings.Contains(r.Errors[0], "chancery profile set people-sftp-only") {
+			t.Errorf("%s: got the error %q", certType, r.Errors)
+		}
+		f.expect(t, http.StatusForbidden, tenantToken, "POST ssh/sign/sftp_only", body)
+	}
+	f.ok(t, "POST ssh/sign/ssh-login", signingRequests(t)["POST ssh/sign/ops"])
+}
+
+func TestUnknownSSHRoleInFormat9(t *testing.T) {
+	f := newFixtureWithoutRoles(t, command.Format9)
 	body := signingRequests(t)["POST ssh/sign/ops"]
 	f.addProfile(t, "people-tls", "P-256")
 	f.addSSHProfile(t, "admins")
-	if r := f.ok(t, "POST ssh/sign/opps", body); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "ssh-login was used") || !strings.HasSuffix(r.Warnings[0], "people-opps") {
-		t.Errorf("the default profile gives the warnings %q", r.Warnings)
+	f.expect(t, http.StatusForbidden, tenantToken, "POST ssh/sign/opps", body)
+	f.ok(t, "POST ssh/sign/opps", body)
+	f.ok(t, "POST ssh/sign/admins", body)
+	want := deprecated.Request{Kind: deprecated.UnknownSSHRole, Key: "people", Name: "opps", Caller: "app"}
+	if got := f.handler.Deprecated.Report().Records; len(got) != 1 || got[0].Request != want {
+		t.Errorf("got the records %+v, want %+v", got, want)
 	}
 
 	f.addSSHProfile(t, "people-ops")
@@ -60,7 +81,7 @@ func TestUnknownSSHRole(t *testing.T) {
 }
 
 func TestSSHProfileRestrictsOnlyItsCertificateType(t *testing.T) {
-	f := newFixture(t)
+	f := newFixtureWithoutRoles(t, command.Format9)
 	host := pki.Builtin(lifecycle.ProfileSSHHost).Terms
 	host.Names = []lifecycle.NameRule{{Requester: "app", DNS: []string{"web.corp.test"}}}
 	f.Ledger.Must(t, &command.SetProfile{Name: lifecycle.ProfileSSHHost, Terms: host})
@@ -75,15 +96,13 @@ func TestSSHProfileRestrictsOnlyItsCertificateType(t *testing.T) {
 }
 
 func TestSSHProfileOfKeyWithLongerName(t *testing.T) {
-	f := newFixture(t)
+	f := newFixtureWithoutRoles(t, command.Format9)
 	body := signingRequests(t)["POST ssh/sign/ops"]
 	f.addSSHProfile(t, "people-eu-ops")
 	f.expect(t, http.StatusBadRequest, appToken, "POST ssh/sign/ops", body) // it is the role eu-ops
 
 	f.addKey(t, "people-eu", lifecycle.ForSSH, lifecycle.EdDSA)
-	if r := f.ok(t, "POST ssh/sign/ops", body); len(r.Warnings) != 1 {
-		t.Errorf("the default profile gives the warnings %q", r.Warnings)
-	}
+	f.ok(t, "POST ssh/sign/ops", body)
 	f.addSSHProfile(t, "people-eu")
 	f.expect(t, http.StatusBadRequest, appToken, "POST ssh/sign/ops", body) // it is the role eu
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/requesttime"
@@ -23,13 +24,15 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// Config configures a Handler. All fields are required.
+// Config configures a Handler. All fields but Deprecated are required.
 type Config struct {
 	API    http.Handler
 	Public http.Handler
 	Ledger ledger.Ledger
 	Clock  func() time.Time
 	Logger *slog.Logger
+
+	Deprecated *deprecated.Log // receives the requests for SSH roles that have no profile
 }
 
 // A Handler serves the listener for Vault's clients.

@@ -36,10 +36,11 @@ check_cli() {
 	refused 'Code: 405' vault read secret/db
 
 	ssh-keygen -q -t ed25519 -N '' -f id
-	vault write -field=signed_key ssh/sign/any public_key=@id.pub valid_principals=web-agent >id-cert.pub
+	refused 'unknown role' vault write -field=signed_key ssh/sign/sftp-only public_key=@id.pub valid_principals=web-agent
+	vault write -field=signed_key ssh/sign/ssh-login public_key=@id.pub valid_principals=web-agent >id-cert.pub
 	curl -fsS --cacert "$VAULT_CACERT" "$VAULT_ADDR/v1/ssh/public_key" >people.pub
 	ssh-keygen -Lf id-cert.pub | grep -F "$(ssh-keygen -lf people.pub | cut -d' ' -f2)"
-	vault ssh -mode=ca -role=any -public-key-path=id.pub -private-key-path=id -host-key-mount-point=ssh -ssh-executable=true web-agent@127.0.0.1
+	vault ssh -mode=ca -role=ssh-login -public-key-path=id.pub -private-key-path=id -host-key-mount-point=ssh -ssh-executable=true web-agent@127.0.0.1
 }
 
 check_hvac() {

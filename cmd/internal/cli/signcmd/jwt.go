@@ -2,7 +2,6 @@ package signcmd
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,7 +38,7 @@ func newCmdJWTSign() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("claims", "read the JSON claims from `FILE`, or - for stdin").Required(),
-			cmdutil.String("ttl", "expire the JWT after `DURATION`, such as 5m").
+			cmdutil.String("ttl", "expire the JWT after `DURATION`, such as 5m, unless its exp is earlier").
 				DefaultText("from the claims or the key's policy"),
 			cmdutil.String("typ", "set the typ header to `TYPE`").DefaultText("the first type in the key's policy"),
 		},
@@ -68,32 +67,11 @@ func signJWT(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	warnClaimTypes(s, req.Claims)
 	if s.Format == output.FormatTable || s.Format == output.FormatWide {
 		s.Receiptf("signed by %s version %d on %s, kid %s, valid until %s%s", t.Key, t.Version, t.Node, t.KID, output.Time(t.ExpiresAt), recordedAt(t.RecordIndex))
 	}
 	defer s.Announce(s.Summary(fmt.Sprintf("version %d of %s. It expires %s", t.Version, t.Key, output.Relative(t.ExpiresAt.Time()))))
 	return s.Print(output.View{Value: t, Names: []string{t.Token}, Text: t.Token + "\n", Rows: [][]string{{"token", t.Token}, {"kid", t.KID}, {"expires_at", output.Time(t.ExpiresAt)}}})
-}
-
-// warnClaimTypes warns about the registered claims of RFC 7519 section 4.1 that are not strings. Signing
-// and verification already reject times that are not numbers.
-func warnClaimTypes(s *cmdutil.Session, claims []byte) {
-	var set map[string]any
-	if json.Unmarshal(claims, &set) != nil {
-		return
-	}
-	notString := func(v any) bool { _, ok := v.(string); return !ok }
-	for _, name := range []string{"iss", "sub", "aud", "jti"} {
-		value, present := set[name]
-		values := []any{value}
-		if list, ok := value.([]any); ok && name == "aud" {
-			values = list
-		}
-		if present && slices.ContainsFunc(values, notString) {
-			s.Notef("warning: the claim %s has a value that is not a string, so many verifiers reject this JWT (RFC 7519)", name)
-		}
-	}
 }
 
 // givenToken reads a token from the command line or stdin and removes what surrounds it in a
@@ -152,7 +130,6 @@ func verifyJWT(s *cmdutil.Session) error {
 		if err != nil {
 			return err
 		}
-		warnClaimTypes(s, r.Claims)
 		return verdict(s, r) // a JWT key has no certificate
 	}
 	set, err := readKeySet(s, s.String("jwks"))
@@ -163,7 +140,6 @@ func verifyJWT(s *cmdutil.Session) error {
 	if err != nil {
 		return cmdutil.CheckFailedf("the JWT is not valid: %v", err)
 	}
-	warnClaimTypes(s, claims.Payload)
 	return s.Print(output.View{
 		Value: map[string]any{"valid": true, "kid": claims.KID, "typ": claims.Type, "claims": claims.Payload},
 		Names: []string{claims.KID},
