@@ -134,6 +134,22 @@ func Chain(view *state.View, issuer lifecycle.KeyID, now lifecycle.Instant) (der
 	return append(ders, between...)
 }
 
+// RevokedRootKIDs returns the kids of this cluster's roots that are revoked as compromised or distrusted.
+// It omits a root that is merely superseded or destroyed, because its certificates may still be in use.
+func RevokedRootKIDs(view *state.View) (kids []string) {
+	for _, is := range view.Issuers() {
+		if is.Kind != lifecycle.RootIssuer {
+			continue
+		}
+		for _, ca := range view.CACerts(is.Name) {
+			if view.CAKeyRevoked(ca) {
+				kids = append(kids, ca.KID)
+			}
+		}
+	}
+	return kids
+}
+
 // Roots returns the certificates of this cluster's roots in DER, without those of external
 // CAs.
 func Roots(view *state.View, now lifecycle.Instant) (ders [][]byte) {

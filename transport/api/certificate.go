@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -123,6 +124,7 @@ func (c *call) issued(is *issuing.Issued) (any, error) {
 	if len(is.Chain) > 0 {
 		w.Issuer, w.IssuerKID = string(is.Chain[0].Issuer), is.Chain[0].KID
 		w.ChainPEM, w.RootPEM = pathPEM(is.Chain)
+		w.RevokedRootKIDs = publish.RevokedRootKIDs(v)
 		if d := health.ChainExpiry(v, is.Chain[0], cert.NotAfter); d != nil {
 			w.Deadline = transport.ChainDeadline(d, c.now())
 			w.RenewAfter = renewAfter(is.Serial, cert.NotBefore, d.At)

@@ -152,6 +152,7 @@ func (c *call) showIssuer() (any, error) {
 	if err := c.addRoots(&w, is); err != nil {
 		return nil, err
 	}
+	w.RevokedRootKIDs = publish.RevokedRootKIDs(c.snap.View)
 	w.Readiness = c.issuerReadiness(is)
 	return w, nil
 }

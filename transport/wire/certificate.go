@@ -117,6 +117,8 @@ type Issuer struct {
 	// RootElsewhere is the subject of a root that verifiers need and this cluster does not
 	// have: the root of an external issuer, if it was not imported.
 	RootElsewhere string `json:"root_elsewhere,omitempty"`
+	// RevokedRootKIDs is as in IssuedCertificate. Lists omit it.
+	RevokedRootKIDs []string `json:"revoked_root_kids,omitempty"`
 
 	Custody           lifecycle.Custody    `json:"custody"`
 	Provenance        lifecycle.Provenance `json:"provenance"` // of the active version, or else the newest
@@ -249,6 +251,10 @@ type IssuedCertificate struct {
 	Warnings    []string `json:"warnings,omitempty"` // such as the parts of the CSR that the certificate lacks
 
 	Deadline *ChainDeadline `json:"deadline,omitempty"` // set if its chain expires before not_after
+
+	// RevokedRootKIDs has the key thumbprints (RFC 7638) of all roots of the cluster that are revoked as
+	// compromised or distrusted. Verifiers must remove those roots from their trust stores.
+	RevokedRootKIDs []string `json:"revoked_root_kids,omitempty"`
 }
 
 // Certificate is what the cluster knows about one certificate.
