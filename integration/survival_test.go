@@ -164,6 +164,7 @@ func TestSurvivalStatusOfDefaultCustody(t *testing.T) {
 	// Under a new root, servers must renew to pick up the new chain.
 	s.sh(`chancery issuer create root2 --root --node n2 --owner pki@example.com --reason test
 		chancery issuer move corp --parent root2
+		rm root.pem
 		chancery issuer show root2 --roots root.pem`)
 	s.sh(renew, "renewed", s.nodes[0].api)
 	s.awaitCRLs()

@@ -75,8 +75,8 @@ func Select(view *state.View, name lifecycle.KeyID, s Selection) ([]*lifecycle.I
 	return out, nil
 }
 
-// Export encodes the selected public keys. DER can hold only one, so it returns ErrSeveral
-// for more.
+// Export encodes the selected public keys. PEM and SSH list the active version first, because most
+// programs read only one key. DER can hold only one, so it returns ErrSeveral for more.
 func Export(view *state.View, name lifecycle.KeyID, s Selection, f Format) ([]byte, error) {
 	found, err := Select(view, name, s)
 	if err != nil {
@@ -90,13 +90,13 @@ func Export(view *state.View, name lifecycle.KeyID, s Selection, f Format) ([]by
 		return append([]byte(nil), found[0].SPKI...), nil
 	case PEM:
 		var out []byte
-		for _, i := range found {
+		for _, i := range activeFirst(view.Key(name), found) {
 			out = append(out, EncodePEM(i.SPKI)...)
 		}
 		return out, nil
 	case SSH:
 		var out []byte
-		for _, i := range found {
+		for _, i := range activeFirst(view.Key(name), found) {
 			line, err := AuthorizedKey(i.SPKI, fmt.Sprintf("%s/%d %s", name, i.Version, i.KID))
 			if err != nil {
 				return nil, err
@@ -116,6 +116,19 @@ func Export(view *state.View, name lifecycle.KeyID, s Selection, f Format) ([]by
 		return set.JWKS, nil
 	}
 	return nil, fmt.Errorf("%w, not %q", ErrFormat, string(f))
+}
+
+// activeFirst returns the instances of the key's active version, and then the others in their order.
+func activeFirst(k *lifecycle.Key, instances []*lifecycle.Instance) []*lifecycle.Instance {
+	var active, others []*lifecycle.Instance
+	for _, i := range instances {
+		if i.Version == k.Active {
+			active = append(active, i)
+		} else {
+			others = append(others, i)
+		}
+	}
+	return append(active, others...)
 }
 
 // EncodePEM returns a SubjectPublicKeyInfo in PEM.

@@ -146,3 +146,11 @@ func TestExportRefuses(t *testing.T) {
 		t.Errorf("a comment breaks the line: %q, %v", line, err)
 	}
 }
+
+func TestActiveKeyComesFirst(t *testing.T) {
+	instances := []*lifecycle.Instance{{Version: 1}, {Version: 2}, {Version: 3}}
+	got := activeFirst(&lifecycle.Key{Active: 2}, instances)
+	if len(got) != 3 || got[0].Version != 2 || got[1].Version != 1 || got[2].Version != 3 {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -22,11 +22,7 @@ type friendlyName struct {
 // AddAlias gives an alias to the key and its certificate in a new PKCS#12 file, because go-pkcs12
 // cannot. Java calls a key without one "1".
 func AddAlias(der []byte, password, alias string) ([]byte, error) {
-	var text []byte
-	for _, unit := range utf16.Encode([]rune(alias)) {
-		text = binary.BigEndian.AppendUint16(text, unit)
-	}
-	attribute, err := asn1.Marshal(friendlyName{oidFriendlyName, []asn1.RawValue{{Tag: asn1.TagBMPString, Bytes: text}}})
+	attribute, err := asn1.Marshal(friendlyName{oidFriendlyName, []asn1.RawValue{{Tag: asn1.TagBMPString, Bytes: encodeUTF16(alias)}}})
 	if err != nil {
 		return nil, err
 	}
@@ -76,6 +72,14 @@ func Alias(der []byte, password string) string {
 		}
 	}
 	return ""
+}
+
+// encodeUTF16 encodes a BMPString as Java does.
+func encodeUTF16(text string) (out []byte) {
+	for _, unit := range utf16.Encode([]rune(text)) {
+		out = binary.BigEndian.AppendUint16(out, unit)
+	}
+	return out
 }
 
 // decodeUTF16 decodes a BMPString as Java does. encoding/asn1 refuses surrogate pairs.

@@ -1,5 +1,5 @@
 // Package certfile replaces a certificate, its chain and optionally its key in a PEM or PKCS#12 file, and keeps
-// everything else in that file. It also writes the aliases and trust stores that Java needs.
+// everything else in that file. It also edits trust files, and writes the aliases that Java needs.
 package certfile
 
 import (

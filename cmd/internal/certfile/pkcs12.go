@@ -118,23 +118,38 @@ type pkcs12File struct {
 }
 
 func openPKCS12(der []byte, password string) (*pkcs12File, error) {
-	f := new(pkcs12File)
-	if err := errors.Join(pbe.Unmarshal(der, &f.pfx), pbe.Unmarshal(f.AuthSafe.Content, &f.infos)); err != nil {
+	f, err := parsePKCS12(der)
+	if err != nil {
 		return nil, err
 	}
-	if f.MAC.Digest.Value == nil {
+	if !f.hasMAC() {
 		return nil, errors.New("it has no MAC")
 	}
 	if err := f.MAC.Verify(f.AuthSafe.Content, password); err != nil {
 		return nil, err
 	}
+	return f, f.openSafes(password)
+}
+
+// parsePKCS12 neither verifies nor decrypts the file.
+func parsePKCS12(der []byte) (*pkcs12File, error) {
+	f := new(pkcs12File)
+	if err := errors.Join(pbe.Unmarshal(der, &f.pfx), pbe.Unmarshal(f.AuthSafe.Content, &f.infos)); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func (f *pkcs12File) hasMAC() bool { return f.MAC.Digest.Value != nil }
+
+func (f *pkcs12File) openSafes(password string) error {
 	f.safes = make([]safe, len(f.infos))
 	for i, info := range f.infos {
 		if err := f.safes[i].open(info, password); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return f, nil
+	return nil
 }
 
 // marshal encodes the safes whose indexes are in changed, and copies the others.
@@ -147,8 +162,10 @@ func (f *pkcs12File) marshal(changed map[int]bool, password string) (der []byte,
 	if f.AuthSafe.Content, err = asn1.Marshal(f.infos); err != nil {
 		return nil, err
 	}
-	if err := f.MAC.Update(f.AuthSafe.Content, password); err != nil {
-		return nil, err
+	if f.hasMAC() {
+		if err := f.MAC.Update(f.AuthSafe.Content, password); err != nil {
+			return nil, err
+		}
 	}
 	return asn1.Marshal(f.pfx)
 }

@@ -1,166 +1,146 @@
-// Package fileformat compares the format of a file of certificates, keys, requests or CRLs with the
-// format that its name implies, and builds the command that converts it.
+// Package fileformat chooses the format of a file of certificates, keys, requests or revocation lists.
+// Every command that writes such a file calls Choose.
 package fileformat
 
 import (
-	"bufio"
-	"bytes"
-	"io"
-	"os"
+	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
-	"golang.org/x/crypto/ssh"
-
-	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // A Format is the name of a file format, as messages show it.
 type Format string
 
-// The formats that Chancery writes or that a file name can imply.
+// The formats that Chancery writes, that it recognizes, or that a file name can imply.
 const (
 	Unknown Format = ""
 	PEM     Format = "PEM"
 	DER     Format = "DER"
+	CRL     Format = "CRLs in PEM"
 	PKCS7   Format = "PKCS#7"
 	PKCS12  Format = "PKCS#12"
-	JKS     Format = "a Java keystore"
+	JKS     Format = "JKS" // or JCEKS
 	BKS     Format = "a Bouncy Castle keystore"
 	JWKS    Format = "JWKS"
-	OpenSSH Format = "an OpenSSH file"
+	OpenSSH Format = "OpenSSH"
+	KRL     Format = "KRL"
 	PuTTY   Format = "a PuTTY key"
 )
 
-// extensions omits those that are common for both PEM and DER: .cer, .crl, .crt, .csr, .key, .p8 and .p10.
-var extensions = map[string]Format{
-	".pem": PEM,
-	".der": DER, ".pk8": DER,
-	".p7": PKCS7, ".p7b": PKCS7, ".p7c": PKCS7, ".pkcs7": PKCS7, ".spc": PKCS7,
-	".p12": PKCS12, ".pfx": PKCS12, ".pkcs12": PKCS12,
-	".jceks": JKS, ".jks": JKS, ".keystore": JKS, ".ks": JKS, ".truststore": JKS,
-	".bcfks": BKS, ".bks": BKS,
-	".json": JWKS, ".jwk": JWKS, ".jwks": JWKS,
-	".ppk": PuTTY,
+// An Output is a file that a command is about to write.
+type Output struct {
+	Name string // "" and "-" mean stdout
+	// Flag is the format that the command line requests, or Unknown.
+	Flag Format
+	// Supported lists the formats in which the command can write the content, the default first.
+	Supported []Format
+	// Purpose returns the purpose of the key whose verifiers read the file. Choose calls it only if
+	// nothing else decides. It is nil if the content does not depend on a key.
+	Purpose func() (lifecycle.Purpose, error)
 }
 
-// Implied returns the format that a file name implies, in any letter case, or Unknown.
-func Implied(name string) Format {
-	switch base := strings.ToLower(filepath.Base(name)); base {
-	case "cacerts", "jssecacerts", "keystore", "truststore":
-		return JKS
-	default:
-		return extensions[filepath.Ext(base)]
+// Choose returns the format in which to write a file. The first of these decides: the flag, the
+// content of an existing file, the file's name, and the key's purpose. An existing file precedes its
+// name, because some program already reads it.
+//
+// The error is an *UnsupportedError, or that of o.Purpose.
+func Choose(o Output) (Format, error) {
+	if o.Flag != Unknown {
+		return o.Flag, nil
 	}
-}
-
-// The PEM labels of the objects that Chancery writes.
-const (
-	labelCertificate = "CERTIFICATE"
-	labelRequest     = "CERTIFICATE REQUEST"
-	labelCRL         = "X509 CRL"
-	labelPublicKey   = "PUBLIC KEY"
-	labelPrivateKey  = "PRIVATE KEY"
-)
-
-const (
-	pemBegin = "-----BEGIN "
-	// headSize is how much of a file is read to identify it. The file may be a large CRL or export.
-	headSize = 64 << 10
-)
-
-// A File describes what a file contains.
-type File struct {
-	Name   string
-	Format Format // Unknown unless the file has certificates, keys, requests or CRLs
-
-	label string // of the first object of a PEM or DER file
-	leaf  bool   // the first object is a certificate that is not a CA's
-
-	keystore bool
-}
-
-// Inspect identifies a file by its content. It opens only regular files, and reports any other or
-// unreadable file as Unknown.
-func Inspect(name string) File {
-	file := File{Name: name}
-	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
-		return file
-	}
-	f, err := os.Open(name)
-	if err != nil {
-		return file
-	}
-	defer f.Close()
-	head, err := io.ReadAll(io.LimitReader(f, headSize))
-	if err != nil {
-		return file
-	}
-	defer clear(head) // it may be a private key
-	file.identify(head)
-	file.keystore = file.isKeystore(head)
-	return file
-}
-
-func (f *File) identify(head []byte) {
-	line := firstLine(head)
-	if label, ok := strings.CutPrefix(line, pemBegin); ok {
-		f.label = strings.TrimRight(label, "-")
-		if openSSLCommands[f.label] != "" {
-			f.Format = PEM
+	if existing := Inspect(o.Name).Format; existing != Unknown {
+		if !slices.Contains(o.Supported, existing) {
+			return Unknown, &UnsupportedError{Output: o, Format: existing, Exists: true}
 		}
-	} else if strings.HasPrefix(line, "{") {
-		if bytes.Contains(head, []byte(`"keys"`)) && bytes.Contains(head, []byte(`"kty"`)) {
-			f.Format = JWKS
+		return existing, nil
+	}
+	candidates := slices.DeleteFunc(slices.Clone(o.Supported), func(f Format) bool { return !NameAllows(o.Name, f) })
+	if len(candidates) == 0 {
+		return Unknown, &UnsupportedError{Output: o, Format: impliedBy(o.Name)[0]}
+	}
+	if len(candidates) > 1 && o.Purpose != nil {
+		purpose, err := o.Purpose()
+		if err != nil {
+			return Unknown, err
 		}
-	} else if _, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line)); err == nil || line == "SSHKRL" {
-		f.Format = OpenSSH
-	} else if blocks, err := userinput.Blocks(f.Name, head); err == nil && len(blocks) == 1 && bytes.Equal(blocks[0].DER, head) {
-		f.label = blocks[0].Type
-		if openSSLCommands[f.label] != "" {
-			f.Format = DER
+		if usual := usualFor(purpose); slices.Contains(candidates, usual) {
+			return usual, nil
 		}
 	}
-	if f.label == labelCertificate {
-		certs, err := userinput.Certificates(f.Name, head)
-		f.leaf = err == nil && !certs[0].IsCA
-	}
+	return candidates[0], nil
 }
 
-// firstLine returns the first line that is neither blank nor a comment.
-func firstLine(text []byte) string {
-	for line := range bytes.Lines(text) {
-		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' {
-			return string(line)
-		}
+// usualFor returns the format that the verifiers of a key read, or Unknown if they differ.
+func usualFor(purpose lifecycle.Purpose) Format {
+	switch {
+	case purpose == lifecycle.ForSSH:
+		return OpenSSH
+	case purpose == lifecycle.ForCertificate:
+		return CRL
+	case purpose.SignsTokens():
+		return JWKS
 	}
-	return ""
+	return Unknown
 }
 
-// Misnamed reports whether the file's name implies another format than it has.
-func (f File) Misnamed() bool {
-	implied := Implied(f.Name)
-	return f.Format != Unknown && implied != Unknown && implied != f.Format
+// An UnsupportedError reports that a file's content or name calls for a format that the command cannot write.
+type UnsupportedError struct {
+	Output Output
+	Format Format
+	Exists bool // the file has that format; otherwise its name implies it
 }
 
-// FitsDER reports whether one DER file can replace the file. A certificate counts without its chain.
-func (f File) FitsDER() bool { return f.leaf || f.objects() == 1 }
-
-// HasChain reports whether the file has a certificate and its intermediates.
-func (f File) HasChain() bool { return f.leaf && f.objects() > 1 }
-
-// objects counts the blocks of a PEM file. It returns 1 for any other or unreadable file.
-func (f File) objects() int {
-	file, err := os.Open(f.Name)
-	if err != nil {
-		return 1
+func (e *UnsupportedError) Error() string {
+	supported := make([]string, len(e.Output.Supported))
+	for i, f := range e.Output.Supported {
+		supported[i] = string(f)
 	}
-	defer file.Close()
-	count := 0
-	for lines := bufio.NewScanner(file); lines.Scan(); {
-		if bytes.HasPrefix(lines.Bytes(), []byte(pemBegin)) {
-			count++
-		}
+	problem := fmt.Sprintf("the name %s implies %s", e.Output.Name, e.Format)
+	if e.Exists {
+		problem = fmt.Sprintf("the existing file %s has the format %s", e.Output.Name, e.Format)
 	}
-	return max(count, 1)
+	return fmt.Sprintf("%s, but this command can write it only as %s", problem, strings.Join(supported, " or "))
+}
+
+// NameAllows reports whether a file with this name is expected to have the given format.
+func NameAllows(name string, format Format) bool {
+	implied := impliedBy(name)
+	return implied == nil || slices.Contains(implied, format)
+}
+
+// impliedBy returns the formats that a file name stands for, in any letter case. It returns nil if the
+// name suits every format.
+func impliedBy(name string) []Format {
+	base := strings.ToLower(filepath.Base(name))
+	if slices.Contains([]string{"cacerts", "jssecacerts", "keystore", "truststore"}, base) {
+		return []Format{PKCS12}
+	}
+	switch filepath.Ext(base) {
+	case ".pem":
+		return []Format{PEM, CRL}
+	case ".der", ".pk8":
+		return []Format{DER}
+	case ".cer", ".crt", ".csr", ".key", ".pub":
+		return []Format{PEM, DER, CRL, OpenSSH, KRL}
+	case ".crl":
+		return []Format{CRL, KRL}
+	case ".krl":
+		return []Format{KRL}
+	case ".json", ".jwk", ".jwks":
+		return []Format{JWKS}
+	case ".p12", ".pfx", ".pkcs12":
+		return []Format{PKCS12}
+	case ".jceks", ".jks", ".keystore", ".ks", ".truststore": // Java reads PKCS#12 under any name
+		return []Format{PKCS12}
+	case ".p7", ".p7b", ".p7c", ".p7s", ".pkcs7", ".spc":
+		return []Format{PKCS7}
+	case ".bcfks", ".bks":
+		return []Format{BKS}
+	case ".ppk":
+		return []Format{PuTTY}
+	}
+	return nil
 }

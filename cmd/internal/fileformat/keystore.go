@@ -14,6 +14,9 @@ const (
 
 	pkcs12Version = "\x02\x01\x03"
 	pkcs7Arc      = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07" // the prefix of PKCS#7's content types
+
+	sequenceTag = 0x30
+	longForm    = 0x80 // of an ASN.1 length
 )
 
 // IsKeystore reports whether the file is a keystore or a trust store. Only its password would show
@@ -23,15 +26,15 @@ func (f File) IsKeystore() bool { return f.keystore }
 // isKeystore recognizes JKS, JCEKS and PKCS#12 by their first bytes. Other keystores, such as Bouncy
 // Castle's, have no magic number, so unidentified binary content counts if the name implies a keystore.
 func (f File) isKeystore(head []byte) bool {
-	if bytes.HasPrefix(head, []byte(magicJKS)) || bytes.HasPrefix(head, []byte(magicJCEKS)) || beginsPKCS12(head) {
+	if f.Format == JKS || f.Format == PKCS12 {
 		return true
 	}
 	blocks, _ := userinput.Blocks(f.Name, head) // nil after an error
 	if slices.ContainsFunc(blocks, func(b userinput.Block) bool { return beginsPKCS12(b.DER) }) {
 		return true // in base64, as Azure Key Vault and CI secrets store it
 	}
-	implied := Implied(f.Name)
-	namedLikeKeystore := implied == PKCS12 || implied == JKS || implied == BKS
+	implied := impliedBy(f.Name)
+	namedLikeKeystore := slices.Contains(implied, PKCS12) || slices.Contains(implied, BKS)
 	return namedLikeKeystore && f.Format == Unknown && !utf8.Valid(head)
 }
 
@@ -44,8 +47,7 @@ func beginsPKCS12(head []byte) bool {
 // enterSequence returns what follows the header of an ASN.1 SEQUENCE, or nil. Unlike a parser, it accepts
 // an indefinite length and content that is cut off.
 func enterSequence(b []byte) []byte {
-	const sequence, longForm = 0x30, 0x80
-	if len(b) < 2 || b[0] != sequence {
+	if len(b) < 2 || b[0] != sequenceTag {
 		return nil
 	}
 	header := 2

@@ -1,4 +1,4 @@
-# Java trusts the roots in our trust stores, and in those that the commands in our warnings create.
+# Java trusts the roots in our trust stores, and in those that we have edited.
 cd "$(mktemp -d "$PWD/XXXX")"
 echo secret >pw
 chancery cert issue 127.0.0.1 --issuer corp --out server.p12 --password-file pw --alias tomcat --root-out issued.p12
@@ -38,18 +38,25 @@ handshake -Djavax.net.ssl.trustStore=issued.p12
 handshake -Djavax.net.ssl.trustStore=shown.p12
 handshake -Djavax.net.ssl.trustStore=shown.p12 -Djavax.net.ssl.trustStorePassword=any
 
-convert() { eval "$(sed -n 's/.*to convert this file, run: //p' warning)"; }
-chancery issuer show corp --roots "Ann's trust.JKS" 2>warning
-convert
-handshake -Djavax.net.ssl.trustStore="Ann's trust-converted.JKS"
+chancery issuer show corp --roots "Ann's trust.JKS"
+handshake -Djavax.net.ssl.trustStore="Ann's trust.JKS"
 
-# Each node has its own CA, and keytool imports only one certificate at a time.
-chancery cluster ca --out 'node CAs.truststore' 2>warning
-convert
-keytool -list -keystore 'node CAs-converted.truststore' -storepass changeit >entries
-[[ $(grep -c trustedCertEntry entries) == $(grep -c BEGIN 'node CAs.truststore') ]]
+# Each node has its own CA.
+chancery cluster ca --out 'node CAs.truststore'
+keytool -list -keystore 'node CAs.truststore' -storepass changeit >entries
+[[ $(grep -c trustedCertEntry entries) == $(chancery cluster ca | grep -c BEGIN) ]]
 
-chancery cert issue 127.0.0.1 --issuer corp --out app.jks --key-out app.key 2>warning
-eval "$(sed -n 's/.*to convert this file, run: //p' warning) -passout file:pw"
-chancery cert renew app-converted.p12 --password-file pw
-handshake -Djavax.net.ssl.trustStore=shown.p12 -Djavax.net.ssl.keyStore=app-converted.p12
+chancery cert issue 127.0.0.1 --issuer corp --out app.jks --password-file pw
+chancery cert renew app.jks --password-file pw
+handshake -Djavax.net.ssl.trustStore=shown.p12 -Djavax.net.ssl.keyStore=app.jks
+
+# keytool's own trust stores keep their type, their password and their entries.
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout partner.key -subj /CN=partner -out partner.pem
+for type in JKS PKCS12; do
+	keytool -importcert -noprompt -alias partner -file partner.pem -storetype $type -keystore own.$type -storepass changeit
+	chancery issuer show corp --roots own.$type
+	keytool -list -keystore own.$type -storepass changeit >entries
+	grep "type: $type" entries
+	grep '^partner,.*trustedCertEntry' entries
+	handshake -Djavax.net.ssl.trustStore=own.$type -Djavax.net.ssl.trustStorePassword=changeit
+done

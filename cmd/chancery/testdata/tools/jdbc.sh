@@ -54,19 +54,12 @@ for type in P-256 RSA-3072; do
 	logs_in_with "$keystore" chancery cert renew $type.p12 --password-file pw --new-key
 
 	files="sslcert=$type.pem&sslkey=$type.pk8"
-	logs_in_with "$files" "${issue[@]}" --key-type $type --out $type.pem --key-out $type.pk8 --der
+	logs_in_with "$files" "${issue[@]}" --key-type $type --out $type.pem --key-out $type.pk8
 	logs_in_with "$files" chancery cert renew $type.pem
 	logs_in_with "$files" chancery cert renew $type.pem --new-key
 done
 
-# The driver needs both options.
+# The driver needs the alias.
 "${issue[@]}" --out unnamed.p12 --password-file pw
 login 'sslkey=unnamed.p12&sslpassword=secret' 2>error && exit 1
 grep 'requires a valid client certificate' error
-"${issue[@]}" --out text.pem --key-out text.pk8 2>warning
-login 'sslcert=text.pem&sslkey=text.pk8' 2>error && exit 1
-grep 'Could not read SSL key file' error
-
-# The command in the warning repairs the key.
-eval "$(sed -n 's/.*to convert this file, run: //p' warning)"
-login 'sslcert=text.pem&sslkey=text-converted.pk8'

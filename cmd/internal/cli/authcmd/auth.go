@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/fileformat"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -130,11 +131,15 @@ func renewCredential(s *cmdutil.Session) error {
 	if s.Profile.Cert == "" {
 		return cmdutil.Usagef("no client certificate is configured: specify --cert and --cert-key, or a context that has them")
 	}
+	format, err := s.OutputFormat(s.Profile.Cert, fileformat.PEM, fileformat.DER)
+	if err != nil {
+		return err
+	}
 	made, err := cmdutil.Call(s, (*client.Client).RenewCredential)
 	if err != nil {
 		return err
 	}
-	if err := s.WriteFile(s.Profile.Cert, []byte(made.Certificate), 0o644); err != nil {
+	if err := s.WritePEMAs(s.Profile.Cert, format, []byte(made.Certificate)); err != nil {
 		return err
 	}
 	v := output.View{Value: made, Names: []string{made.Principal}}

@@ -58,6 +58,7 @@ type renewed struct {
 	notAfter     wire.Time
 	x509         *wire.IssuedCertificate // nil for SSH
 	ssh          *wire.SSHCertificate    // nil for X.509
+	errRootOut   error                   // why --root-out was not updated
 }
 
 // loadX509 returns the value of renewer.load for an X.509 certificate.
@@ -70,10 +71,10 @@ func loadX509(read func() (*x509.Certificate, error), renew func(ctx context.Con
 		return &renewable{serial: cert.SerialNumber.Bytes(), notBefore: cert.NotBefore, notAfter: cert.NotAfter, x509: cert, issueCommand: "chancery cert issue",
 			renew: func(ctx context.Context, id string) (*renewed, error) {
 				issued, err := renew(ctx, cert, id)
-				if err != nil {
+				if err != nil && !isRootOutError(err) {
 					return nil, err
 				}
-				return &renewed{serial: issued.Serial, node: issued.Node, notAfter: issued.NotAfter, x509: issued}, nil
+				return &renewed{serial: issued.Serial, node: issued.Node, notAfter: issued.NotAfter, x509: issued, errRootOut: err}, nil
 			}}, nil
 	}
 }
@@ -158,6 +159,7 @@ func (r *renewer) renewNow(ctx context.Context, cert *renewable, left time.Durat
 		return r.failed("cannot renew the certificate; will retry", err, left/4), nil
 	}
 	r.id, r.stale = "", true
+	r.logRootOutError(issued.errRootOut)
 	if r.advice.renewAt == 0 && !issued.notAfter.Time().After(cert.notAfter) {
 		return r.failed("the new certificate expires no later than the old one", errors.New("check --ttl and the expiry of the issuer's CA certificate"), left/4), nil
 	}

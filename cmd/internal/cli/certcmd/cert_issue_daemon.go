@@ -26,7 +26,7 @@ func newIssueDaemon(s *cmdutil.Session) (*renewer, error) {
 	if s.String("out") == "-" || s.String("key-out") == "-" {
 		return nil, cmdutil.Usagef("--daemon cannot write to stdout: give --out and --key-out a file")
 	}
-	if cmdutil.IsPKCS12(s.String("out")) {
+	if writesPKCS12(s, s.String("out")) {
 		return nil, cmdutil.Usagef("--daemon needs PEM files; for PKCS#12, omit it and then run: chancery cert renew %s --daemon", shell.Quote(s.String("out")))
 	}
 	s.NoTimeout()
@@ -54,7 +54,10 @@ func replaceKeptKey(s *cmdutil.Session, out *outputFile, file string) (csr []byt
 // issueAndRun calls issue until the cluster has answered, and then keeps the certificate renewed.
 // Like run, it returns nil when ctx ends.
 func (r *renewer) issueAndRun(ctx context.Context, issue func(requestID string) error) error {
-	if done, err := r.retryWhileUnavailable(ctx, issue); !done {
+	done, err := r.retryWhileUnavailable(ctx, issue)
+	if isRootOutError(err) {
+		r.logRootOutError(err)
+	} else if !done {
 		return err
 	}
 	return r.run(ctx)

@@ -113,7 +113,7 @@ func setDefaultFiles(s *cmdutil.Session, name string) error {
 			return err
 		}
 	}
-	if s.IsSet("key-out") || cmdutil.IsPKCS12(s.String("out")) {
+	if s.IsSet("key-out") || writesPKCS12(s, s.String("out")) {
 		return nil
 	}
 	if s.Bool("der") {

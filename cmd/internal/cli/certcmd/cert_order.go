@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/fileformat"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -47,25 +48,24 @@ func newCmdCertIssue() *cmdutil.Command {
 			needs no token. Without a NAME, each start issues a new certificate, for the key in
 			--key-out if that file exists and the profile's max_key_lifetime allows it.
 
-			To write the key and the certificates to one PKCS#12 file, give --out a name that ends in
-			.p12 or .pfx, and add --password-file. With such a name, --root-out writes a trust store
-			for Java, which has no password.
-
-			With --der, the default files are NAME.der and NAME.pk8. A DER certificate file cannot hold
-			the intermediates. To get them with a DER key, give --out a name that ends in .pem.`,
+			An existing file keeps its format, and a new file's name chooses it. A name that ends in
+			.p12, .pfx or .jks gets PKCS#12: --out then has the key too, and needs --password-file,
+			and --root-out is a trust store for Java, without a password. A name that ends in .der or
+			.pk8 gets DER, which cannot hold the intermediates. With --der, the default files are
+			NAME.der and NAME.pk8.`,
 		Examples: []string{
 			"chancery cert issue web.corp.test",
 			"chancery --context ./web.context cert issue web.corp.test --root-out root.pem",
 			"chancery --context ./web.context cert issue web.corp.test --daemon --exec 'systemctl reload nginx'",
 			"chancery cert issue --issuer corp --dns db.corp.test --out db.pem --key-out db.key",
 			"chancery cert issue app.corp.test --out app.p12 --password-file pw --alias tomcat --root-out trust.p12",
-			"chancery cert issue app.corp.test --out app.pem --key-out app.pk8 --der",
+			"chancery cert issue app.corp.test --out app.pem --key-out app.pk8",
 		},
 		Flags: slices.Concat([]cmdutil.Flag{issuerFlag().DefaultText("the only issuing CA that you may use")}, orderFlags(), []cmdutil.Flag{
 			cmdutil.String("cn", "request the common name `NAME`, if the profile allows it").AllowEmpty(),
 			cmdutil.Enum("key-type", "generate a key of `TYPE`", pki.KeyTypes...).Default(pki.KeyP256),
 			cmdutil.OutputFile("key-out", "write the private key to a new `FILE` as PKCS#8 with mode 0600").DefaultText("NAME.key"),
-			certificateOutFlag().WritesPKCS12().DefaultText("NAME.pem"),
+			certificateOutFlag().DefaultText("NAME.pem"),
 			cmdutil.DERFlag(),
 			passwordFileFlag(),
 			aliasFlag(),
@@ -96,10 +96,17 @@ func issueCert(s *cmdutil.Session) error {
 		return err
 	}
 	file := s.String("key-out")
-	if file == "" && !cmdutil.IsPKCS12(s.String("out")) {
-		return cmdutil.Usagef("chancery cert issue requires --key-out FILE, unless --out ends in .p12 or .pfx")
+	format, err := certificateFormat(s, s.String("out"))
+	if err != nil {
+		return err
 	}
-	if err := cmp.Or(refusePKCS12Name(s, "key-out"), s.CheckDERFlag(s.String("out"), file, s.String("root-out"))); err != nil {
+	if file == "" && format != fileformat.PKCS12 {
+		return cmdutil.Usagef("chancery cert issue requires --key-out FILE, unless --out is a PKCS#12 file, such as NAME.p12")
+	}
+	if _, err := keyFormat(s, file); err != nil {
+		return err
+	}
+	if err := s.CheckDERFlag(s.String("out"), file, s.String("root-out")); err != nil {
 		return err
 	}
 	for _, out := range []string{"out", "root-out"} {
@@ -108,15 +115,20 @@ func issueCert(s *cmdutil.Session) error {
 		}
 	}
 	store, err := openKeystore(s, s.String("out"))
-	if err == nil && store != nil {
+	if err == nil && format == fileformat.PKCS12 {
 		err = store.checkReplaceable(s.String("out"), nil)
 	}
 	if err != nil {
 		return err
 	}
-	ttl, err := orderTTL(s)
+	ttl, err := orderTTL(s, format)
 	if err != nil {
 		return err
+	}
+	if !s.Bool("daemon") {
+		if err := s.CheckTrustFile(rootOut(s, store)); err != nil {
+			return err
+		}
 	}
 	inSubject := slices.ContainsFunc(s.StringSlice("subject"), isCommonName)
 	if s.String("cn") != "" && inSubject {
@@ -155,7 +167,7 @@ func issueCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	out := outputFile{name: s.String("out"), keystore: store, key: key}
+	out := outputFile{name: s.String("out"), format: format, keystore: store, key: key}
 	issue := func(id string) error {
 		err := order(s, names, csr, ttl, id, out)
 		if wire.CodeOf(err) != wire.KeyTooOld || daemon == nil || out.newKey != nil {
@@ -172,7 +184,7 @@ func issueCert(s *cmdutil.Session) error {
 	id := cmp.Or(s.RequestID(), client.NewRequestID())
 	err = issue(id)
 	switch {
-	case err == nil || file == "-" || file == "":
+	case err == nil || file == "-" || file == "" || isRootOutError(err):
 		return err
 	case made && refusedForGood(err):
 		if rm := os.Remove(file); rm != nil {
@@ -208,10 +220,18 @@ func keyToCertify(s *cmdutil.Session, file string) (key crypto.Signer, made bool
 	if err != nil {
 		return nil, false, fmt.Errorf("encode the private key: %w", err)
 	}
-	if s.WritesDER(file) {
+	format, err := keyFormat(s, file)
+	if err != nil {
+		return nil, false, err
+	}
+	if format == fileformat.DER {
 		return key, true, s.WriteFile(file, der, cmdutil.SecretMode)
 	}
 	return key, true, s.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), cmdutil.SecretMode)
+}
+
+func keyFormat(s *cmdutil.Session, file string) (fileformat.Format, error) {
+	return s.OutputFormat(file, fileformat.PEM, fileformat.DER)
 }
 
 func keptKey(s *cmdutil.Session, file string) (crypto.Signer, error) {
@@ -296,7 +316,7 @@ func signCSR(s *cmdutil.Session) error {
 	if s.NArg() == 0 && s.String("out") == "" && (s.Format == output.FormatTable || s.Format == output.FormatWide) {
 		return cmdutil.Usagef("chancery cert sign requires --out FILE (- for stdout) or -o json")
 	}
-	if err := refusePKCS12Name(s, "out"); err != nil {
+	if _, err := s.OutputFormat(s.String("out"), fileformat.PEM, fileformat.DER); err != nil {
 		return err
 	}
 	csr, err := s.ReadCSR(file)
@@ -311,11 +331,18 @@ func signCSR(s *cmdutil.Session) error {
 	if err := s.CheckDERFlag(s.String("out"), s.String("root-out")); err != nil {
 		return err
 	}
-	ttl, err := orderTTL(s)
+	format, err := s.OutputFormat(s.String("out"), fileformat.PEM, fileformat.DER) // --out may have its default now
 	if err != nil {
 		return err
 	}
-	return order(s, flagNames(s), csr, ttl, cmp.Or(s.RequestID(), client.NewRequestID()), outputFile{name: s.String("out")})
+	ttl, err := orderTTL(s, format)
+	if err != nil {
+		return err
+	}
+	if err := s.CheckTrustFile(rootOut(s, nil)); err != nil {
+		return err
+	}
+	return order(s, flagNames(s), csr, ttl, cmp.Or(s.RequestID(), client.NewRequestID()), outputFile{name: s.String("out"), format: format})
 }
 
 // refusePlan refuses --plan for the short forms cert issue NAME, cert sign FILE and ssh sign FILE.
@@ -328,22 +355,18 @@ func refusePlan(s *cmdutil.Session, shortForm bool) error {
 		"run the command without --plan, or see which names a profile permits: chancery profile show PROFILE")
 }
 
-func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
-	if root := s.String("root-out"); cmdutil.IsPKCS12(root) && cmdutil.SamePath(root, s.String("out")) {
+// orderTTL also checks --out, whose format is given, so that a certificate is not issued and then lost.
+func orderTTL(s *cmdutil.Session, format fileformat.Format) (lifecycle.Milliseconds, error) {
+	if root := s.String("root-out"); root != "" && format != fileformat.PEM && cmdutil.SamePath(root, s.String("out")) {
 		return 0, cmdutil.Usagef("--out and --root-out name the same file")
 	}
-	if err := s.ProtectKeys(s.String("out"), s.String("root-out")); err != nil {
+	if err := s.ProtectKeys(s.String("out")); err != nil {
 		return 0, err
 	}
-	if err := checkWritable(s.String("out"), s.String("root-out")); err != nil {
+	if err := cmdutil.CheckReplaceable(s.String("out")); err != nil {
 		return 0, err
 	}
 	return s.Milliseconds("ttl")
-}
-
-// checkWritable prevents a certificate from being issued and then lost.
-func checkWritable(out, rootOut string) error {
-	return cmp.Or(cmdutil.CheckReplaceable(out), cmdutil.CheckReplaceable(rootOut))
 }
 
 func order(s *cmdutil.Session, names pki.Names, csr []byte, ttl lifecycle.Milliseconds, id string, file outputFile) error {
@@ -388,44 +411,26 @@ func warnsOfOmission(c *wire.IssuedCertificate, csr []byte, old *x509.Certificat
 
 // keepCertificate writes the certificate to its files and prints a summary.
 func keepCertificate(s *cmdutil.Session, out outputFile, c *wire.IssuedCertificate) error {
-	if err := writeIssued(s, out, c); err != nil {
+	err := writeIssued(s, out, c)
+	if err != nil && !isRootOutError(err) {
 		return err
 	}
-	if err := s.Print(writtenView(s, c, out.name, s.String("key-out"))); err != nil {
-		return err
-	}
-	return checkRootWritten(s, c)
+	return cmp.Or(s.Print(writtenView(s, c, out.name, s.String("key-out"), err == nil)), err)
 }
 
-// checkRootWritten warns that --root-out was not written, so that nobody loads an empty file.
-func checkRootWritten(s *cmdutil.Session, c *wire.IssuedCertificate) error {
-	if s.String("root-out") == "" || c.RootPEM != "" {
-		return nil
-	}
-	return fmt.Errorf("the certificate was issued, but --root-out was not written because the root of %s is external: chancery issuer show %s", c.Issuer, c.Issuer)
-}
-
-// writeIssued writes the root to --root-out, and the certificate and its chain to out.
-func writeIssued(s *cmdutil.Session, out outputFile, c *wire.IssuedCertificate) (err error) {
-	if name := s.String("root-out"); name != "" && c.RootPEM != "" {
-		var root []byte
-		if root, err = cmdutil.EncodeRoots(name, c.RootPEM, out.rootIsDER || s.WritesDER(name)); err == nil {
-			err = replace(s, name, root)
-		}
-	}
-	if err == nil {
-		err = out.write(s, c)
-	}
+// writeIssued adds the root to --root-out, and writes the certificate and its chain to out. The root
+// comes first, because a program may start as soon as the certificate exists. If only the root fails,
+// the error satisfies isRootOutError.
+func writeIssued(s *cmdutil.Session, out outputFile, c *wire.IssuedCertificate) error {
+	errRoot := updateRootOut(s, out, c)
+	err := out.write(s, c)
 	if err != nil && out.newKey != nil {
 		return fmt.Errorf("write certificate %s with its new key: %w; the files still match, so run the command again", c.Serial, err)
 	}
 	if err != nil {
 		return unwrittenCertificate(c.Serial, err)
 	}
-	if s.Bool("daemon") {
-		s.WarnOfMisnamedFiles()
-	}
-	return nil
+	return errRoot
 }
 
 func issuedView(c *wire.IssuedCertificate) output.View {
@@ -474,7 +479,7 @@ func certificateOutFlag() cmdutil.Flag {
 }
 
 func rootOutFlag() cmdutil.Flag {
-	return cmdutil.OutputFile("root-out", "write the root certificate to `FILE` as PEM, or to a .p12 or .pfx file as a trust store for Java").WritesPKCS12()
+	return cmdutil.TrustFileFlag("root-out", "the root certificate")
 }
 
 func ttlFlag() cmdutil.Flag {

@@ -229,7 +229,7 @@ func TestKeysAreNotWrittenOver(t *testing.T) {
 	const issue, sign, renew = "cert issue --issuer corp --dns a.test --out DIR/b.pem --key-out DIR/b.key", "cert sign --issuer corp --csr DIR/cert.pem", "cert renew DIR/cert.pem --key-file DIR/a.key"
 	for _, line := range []string{issue + " --out DIR/a.key", issue + " --root-out DIR/a.key", issue + " --root-out DIR/b.key", issue + " --root-out DIR/link", issue + " --out DIR/both.pem",
 		sign + " --out DIR/a.key", sign + " --out DIR/c.pem --root-out DIR/a.key",
-		renew + " --out DIR/a.key", renew + " --root-out DIR/link", renew + " --daemon --root-out DIR/both.pem"} {
+		renew + " --out DIR/a.key", renew + " --root-out DIR/link", renew + " --daemon --out DIR/both.pem"} {
 		got := clitest.Run(t, d.handle, strings.ReplaceAll(line, "DIR", dir))
 		if got.Code != cmdutil.ExitRefused && got.Code != cmdutil.ExitUsage || len(d.ids) != 0 || clitest.ReadFile(t, dir+"/a.key") != key || clitest.ReadFile(t, dir+"/b.key") != "" || !strings.HasSuffix(clitest.ReadFile(t, dir+"/both.pem"), key) {
 			t.Errorf("%s: %+v, asked %v", line, got, d.ids)

@@ -43,6 +43,8 @@ func newCmdCertRenew() *cmdutil.Command {
 
 			Only the certificate and its chain change. The file keeps its format, its other
 			contents, its owner and its permissions. If that is not possible, the command fails before it sends a request.
+			If the file of --root-out cannot be edited, the command still renews the certificate and
+			runs --exec, and then fails; a daemon logs the error.
 
 			With --new-key, or once the key has reached the profile's max_key_lifetime, the command
 			also replaces the private key. The key and the certificate change together, even if the
@@ -71,7 +73,7 @@ func newCmdCertRenew() *cmdutil.Command {
 			passwordFileFlag(),
 			aliasFlag(),
 			legacyPKCS12Flag(),
-			certificateOutFlag().WritesPKCS12().DefaultText("replace the input file"),
+			certificateOutFlag().DefaultText("replace the input file"),
 			rootOutFlag(),
 			cmdutil.DERFlag(),
 			ttlFlag().DefaultText("the old certificate's lifetime"),
@@ -121,7 +123,7 @@ func renewCert(s *cmdutil.Session) error {
 
 // checkRenewalFormat rejects or reports a --der that does not apply to the certificate's file.
 func checkRenewalFormat(s *cmdutil.Session, out string) error {
-	if s.WritesDER(out) && fileformat.Inspect(out).Format == fileformat.PEM {
+	if s.Bool("der") && fileformat.NameAllows(out, fileformat.DER) && fileformat.Inspect(out).Format == fileformat.PEM {
 		s.Notef("warning: a renewal keeps a file's format; to get DER instead of the PEM in %s, give --out a new file", out)
 	}
 	return s.CheckDERFlag(out, s.String("root-out"))
@@ -169,7 +171,7 @@ func (r *renewer) start(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	err = s.Print(r.describe(issued))
+	err = errors.Join(issued.errRootOut, s.Print(r.describe(issued)))
 	if !hasExec(s) {
 		return err
 	}
@@ -226,6 +228,9 @@ func newRenewer(s *cmdutil.Session, file, keyFile string) (*renewer, error) {
 	r.info = func(ctx context.Context, cert *renewable) (*wire.RenewalInfo, error) {
 		return fetchRenewalInfo(ctx, c, cert)
 	}
+	if s.Bool("daemon") { // the first renewal may be weeks away
+		r.logRootOutError(s.CheckTrustFile(rootOut(s, files.store)))
+	}
 	renewal := &x509Renewal{files: files, ttl: ttl}
 	r.load = loadX509(files.certificate, renewal.renew)
 	r.describe = renewal.view
@@ -249,7 +254,7 @@ func (x *x509Renewal) view(issued *renewed) output.View {
 	if x.next != nil {
 		keyFile = x.files.keyFile
 	}
-	return writtenView(x.files.s, issued.x509, x.files.out, keyFile)
+	return writtenView(x.files.s, issued.x509, x.files.out, keyFile, issued.errRootOut == nil)
 }
 
 // renew keeps the key, unless --new-key is set or the profile refuses it as too old.

@@ -28,7 +28,7 @@ type renewalFiles struct {
 	s       *cmdutil.Session
 	in, out string
 	keyFile string    // empty if the key is in the PKCS#12 file in
-	store   *keystore // nil if neither file is PKCS#12
+	store   *keystore // nil without --password-file
 }
 
 // keyExtensions lists the extensions of the key file for a certificate's, most likely first.
@@ -49,15 +49,18 @@ func keyFileBeside(certFile string) string {
 func isDER(name string) bool { return fileformat.Inspect(name).Format == fileformat.DER }
 
 func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFiles, err error) {
-	if keyFile == "" && !cmdutil.IsPKCS12(in) {
+	if keyFile == "" && !isPKCS12(in) {
 		if _, err := os.Stat(in); in != "-" && errors.Is(err, fs.ErrNotExist) {
 			return f, missingCertificateFile(in)
 		}
-		return f, cmdutil.Usagef("chancery cert renew requires --key-file FILE, unless the certificate is in a .p12 or .pfx file")
+		return f, cmdutil.Usagef("chancery cert renew requires --key-file FILE, unless the certificate is in a PKCS#12 file")
 	}
 	root := s.String("root-out")
-	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) || (cmdutil.IsPKCS12(root) && cmdutil.SamePath(root, out)) {
+	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) || (cmdutil.SamePath(root, out) && !fileformat.NameAllows(out, fileformat.PEM)) {
 		return f, cmdutil.Usagef("--root-out names the certificate's file: choose another one")
+	}
+	if cmdutil.SameFile(root, keyFile) {
+		return f, cmdutil.Usagef("--root-out names the private key's file: choose another one")
 	}
 	f = renewalFiles{s: s, in: in, out: out, keyFile: keyFile}
 	if f.store, err = openKeystore(s, in, out); err != nil {
@@ -69,7 +72,7 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 	if s.IsSet("alias") && f.keystoreEditor(nil) != nil && f.store.alias(f.keystoreSource()) != s.String("alias") {
 		s.Notef("warning: --alias applies only to a new file from PEM; %s keeps its alias, which keytool -changealias changes", out)
 	}
-	if err := s.ProtectKeys(root); err != nil || !s.Bool("daemon") {
+	if err := checkNewRootOut(s); err != nil || !s.Bool("daemon") {
 		return f, err
 	}
 	return f, f.checkAtStartup()
@@ -80,7 +83,7 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 func (f renewalFiles) checkAtStartup() error {
 	var key crypto.Signer
 	cert, err := f.certificate()
-	if err == nil && (cmdutil.IsPKCS12(f.out) || f.s.Bool("new-key")) {
+	if err == nil && (writesPKCS12(f.s, f.out) || f.s.Bool("new-key")) {
 		key, err = f.key()
 	}
 	if err != nil {
@@ -134,7 +137,7 @@ func (f renewalFiles) readLeaf(name string) (*x509.Certificate, error) {
 }
 
 func (f renewalFiles) isKeystore(name string) bool {
-	return cmdutil.IsPKCS12(name) && !f.store.holdsPEM(name)
+	return f.store != nil && isPKCS12(name)
 }
 
 func (f renewalFiles) key() (key crypto.Signer, err error) {
@@ -148,12 +151,16 @@ func (f renewalFiles) key() (key crypto.Signer, err error) {
 // prepare returns the output for the successor of cert, after checking that it can be written and
 // that nothing else in it would be lost.
 func (f renewalFiles) prepare(cert *x509.Certificate, key crypto.Signer) (outputFile, error) {
-	out := outputFile{name: f.out, keystore: f.store, key: key, rootIsDER: isDER(f.s.String("root-out"))}
+	out := outputFile{name: f.out, keystore: f.store, key: key, isRenewal: true}
 	var err error
-	if cmdutil.IsPKCS12(f.out) {
+	if f.store != nil && writesPKCS12(f.s, f.out) {
+		out.format = fileformat.PKCS12
 		out.edit, err = f.keystoreEditor(key.Public()), f.store.checkReplaceable(f.out, key)
 	} else if out.edit = f.textEditor(cert); out.edit == nil {
-		err = f.s.ProtectKeys(f.out)
+		out.format, err = f.s.OutputFormat(f.out, fileformat.PEM, fileformat.DER)
+		if err == nil {
+			err = f.s.ProtectKeys(f.out)
+		}
 	}
 	if err != nil {
 		return out, err
@@ -164,7 +171,7 @@ func (f renewalFiles) prepare(cert *x509.Certificate, key crypto.Signer) (output
 				ErrorInfo: cmdutil.ErrorInfo{Hint: "write the certificate to a new file with --out FILE.pem"}}
 		}
 	}
-	return out, checkWritable(f.out, f.s.String("root-out"))
+	return out, cmdutil.CheckReplaceable(f.out)
 }
 
 // An editor returns the new content of an existing file. It sets Old itself, and reads the file on

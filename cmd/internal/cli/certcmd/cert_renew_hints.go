@@ -114,7 +114,7 @@ func reissueArguments(s *cmdutil.Session, names pki.Names, issuer, profile, old 
 	add("--upn", names.UPNs...)
 	add("--issuer", issuer)
 	add("--profile", profile)
-	if cmdutil.IsPKCS12(old) {
+	if isPKCS12(old) {
 		add("--out", unusedStem(old)+filepath.Ext(old))
 		add("--password-file", s.String("password-file"))
 		if store, err := openKeystore(s, old); err == nil {
@@ -127,7 +127,6 @@ func reissueArguments(s *cmdutil.Session, names pki.Names, issuer, profile, old 
 		}
 		if isDER(old) || isDER(cmp.Or(s.String("key-file"), s.String("key-out"), keyFileBeside(old))) {
 			keyExtension = ".pk8"
-			arguments = append(arguments, "--der")
 		}
 		add("--out", stem+certExtension)
 		add("--key-out", stem+keyExtension)

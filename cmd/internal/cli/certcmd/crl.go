@@ -134,11 +134,7 @@ func (f *crlFetcher) write(text []byte) error {
 			return err
 		}
 	}
-	if err := cmdutil.ReplaceFile(f.out, text, 0o644); err != nil {
-		return err
-	}
-	f.s.WarnOfMisnamedFiles()
-	return nil
+	return cmdutil.ReplaceFile(f.out, text, 0o644)
 }
 
 // reload runs --exec if it has not succeeded since the file changed.

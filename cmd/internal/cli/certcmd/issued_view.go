@@ -17,13 +17,13 @@ const unstoredNote = "The cluster has no record of it, so keep the file to revok
 
 // writtenView describes a new certificate and the files that it was written to. keyFile is empty
 // unless a private key was written to a file of its own.
-func writtenView(s *cmdutil.Session, c *wire.IssuedCertificate, certFile, keyFile string) output.View {
+func writtenView(s *cmdutil.Session, c *wire.IssuedCertificate, certFile, keyFile string, rootWritten bool) output.View {
 	var names []string
 	if certs, err := userinput.Certificates("the response", []byte(c.PEM)); err == nil {
 		names = flattenNames(pki.CertificateNames(certs[0]))
 	}
 	rootFile := s.String("root-out")
-	if c.RootPEM == "" {
+	if c.RootPEM == "" || !rootWritten {
 		rootFile = ""
 	}
 
@@ -38,7 +38,7 @@ func writtenView(s *cmdutil.Session, c *wire.IssuedCertificate, certFile, keyFil
 		v.AddField("verifies until", formatDeadline(d))
 		v.Summary.Warn("It stops verifying " + output.Relative(d.At.Time()) + ", when a CA certificate in its chain expires. To see which: " + chainHint)
 	}
-	if cmdutil.IsPKCS12(certFile) {
+	if isPKCS12(certFile) {
 		v.Summary.AddField("Certificate and key", certFile)
 	} else {
 		v.Summary.AddField("Certificate", fileName(certFile))

@@ -1,7 +1,6 @@
 package certcmd
 
 import (
-	"bytes"
 	"cmp"
 	"crypto"
 	"crypto/x509"
@@ -10,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -18,6 +18,7 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/internal/certfile"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/fileformat"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -32,23 +33,43 @@ const (
 )
 
 func passwordFileFlag() cmdutil.Flag {
-	return cmdutil.PasswordFile("password-file", "read the password of a .p12 or .pfx file from `FILE`")
+	return cmdutil.PasswordFile("password-file", "read the password of a PKCS#12 file from `FILE`")
 }
 
 func legacyPKCS12Flag() cmdutil.Flag {
-	return cmdutil.Bool("legacy-pkcs12", "encrypt a new .p12 or .pfx file with 3DES and SHA-1, for Windows Server 2016 and older readers")
+	return cmdutil.Bool("legacy-pkcs12", "encrypt a new PKCS#12 file with 3DES and SHA-1, for Windows Server 2016 and older readers")
 }
 
 func aliasFlag() cmdutil.Flag {
-	return cmdutil.String("alias", "store the key in a new .p12 or .pfx file under the alias `NAME`")
+	return cmdutil.String("alias", "store the key in a new PKCS#12 file under the alias `NAME`")
 }
 
-// refusePKCS12Name rejects a PKCS#12 file name for a flag that cannot write that format.
-func refusePKCS12Name(s *cmdutil.Session, flag string) error {
-	if name := s.String(flag); cmdutil.IsPKCS12(name) {
-		return cmdutil.Usagef("--%s writes PEM, but %s names a PKCS#12 file: choose a .pem name, or create PKCS#12 with chancery cert issue --out", flag, name)
+// certificateFormats are those of a file that can have a certificate and its key.
+var certificateFormats = []fileformat.Format{fileformat.PEM, fileformat.DER, fileformat.PKCS12}
+
+// certificateFormat returns the format of the --out of cert issue or cert renew. For a .p12 or .pfx name,
+// --password-file requests PKCS#12 even if the file has PEM.
+func certificateFormat(s *cmdutil.Session, name string) (fileformat.Format, error) {
+	extension := strings.ToLower(filepath.Ext(name))
+	if s.String("password-file") != "" && (extension == ".p12" || extension == ".pfx") {
+		return s.ChooseFormat(fileformat.Output{Name: name, Flag: fileformat.PKCS12})
 	}
-	return nil
+	if isPKCS12(name) { // --der must not replace a keystore
+		return s.ChooseFormat(fileformat.Output{Name: name, Supported: certificateFormats})
+	}
+	return s.OutputFormat(name, certificateFormats...)
+}
+
+// writesPKCS12 reports whether certificateFormat returns PKCS#12.
+func writesPKCS12(s *cmdutil.Session, name string) bool {
+	format, err := certificateFormat(s, name)
+	return err == nil && format == fileformat.PKCS12
+}
+
+// isPKCS12 reports whether a file is PKCS#12 by its content or, if that is unknown, by its name.
+func isPKCS12(name string) bool {
+	format, err := fileformat.Choose(fileformat.Output{Name: name, Supported: certificateFormats})
+	return err == nil && format == fileformat.PKCS12
 }
 
 // A keystore reads and writes the PKCS#12 files of one command.
@@ -57,44 +78,41 @@ type keystore struct {
 	password string
 }
 
-// openKeystore reads --password-file. It returns nil if none of the files is PKCS#12. The last one
-// is the output.
+// openKeystore reads --password-file. It returns nil if no file needs it. The last file is the output.
 func openKeystore(s *cmdutil.Session, files ...string) (*keystore, error) {
-	if s.Bool("legacy-pkcs12") && !cmdutil.IsPKCS12(files[len(files)-1]) {
-		return nil, cmdutil.Usagef("--legacy-pkcs12 requires an --out that ends in .p12 or .pfx")
+	out := files[len(files)-1]
+	outIsPKCS12 := writesPKCS12(s, out)
+	if s.Bool("legacy-pkcs12") && !outIsPKCS12 {
+		return nil, cmdutil.Usagef("--legacy-pkcs12 requires a PKCS#12 file as --out, such as NAME.p12")
 	}
 	switch alias := s.String("alias"); {
-	case alias != "" && !cmdutil.IsPKCS12(files[len(files)-1]):
-		return nil, cmdutil.Usagef("--alias requires an --out that ends in .p12 or .pfx")
+	case alias != "" && !outIsPKCS12:
+		return nil, cmdutil.Usagef("--alias requires a PKCS#12 file as --out, such as NAME.p12")
 	case !utf8.ValidString(alias) || strings.ContainsFunc(alias, unicode.IsControl) || utf8.RuneCountInString(alias) > maxAlias:
 		return nil, cmdutil.Usagef("--alias must be UTF-8 text of at most %d characters, without control characters", maxAlias)
 	}
-	passwordFile := s.String("password-file")
-	for _, name := range files {
-		if !cmdutil.IsPKCS12(name) {
-			continue
-		}
-		if passwordFile == "" {
-			return nil, cmdutil.Usagef("%s is a PKCS#12 file and needs a password: add --password-file FILE", name)
-		}
-		data, err := s.ReadFile(passwordFile, maxPasswordFile)
-		if err != nil {
-			return nil, err
-		}
-		defer clear(data)
-		password, err := userinput.Secret(passwordFile, data)
-		if err != nil {
-			return nil, err
-		}
-		if strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }) {
-			return nil, cmdutil.Usagef("the password in %s must be printable ASCII, because Java cannot open PKCS#12 files with other passwords", passwordFile)
-		}
-		return &keystore{s, password}, nil
+	passwordFile, i := s.String("password-file"), slices.IndexFunc(files, isPKCS12)
+	switch {
+	case passwordFile == "" && i >= 0:
+		return nil, cmdutil.Usagef("%s is a PKCS#12 file and needs a password: add --password-file FILE", files[i])
+	case passwordFile == "":
+		return nil, nil //nolint:nilnil // the files are PEM or DER
+	case i < 0 && !outIsPKCS12 && !fileformat.Inspect(s.String("root-out")).IsKeystore():
+		return nil, cmdutil.Usagef("--password-file applies only to PKCS#12, and %s has another format: choose a new file, such as NAME.p12; a new trust store has no password", out)
 	}
-	if passwordFile != "" {
-		return nil, cmdutil.Usagef("--password-file applies only to a certificate's file that ends in .p12 or .pfx; a trust store has no password")
+	data, err := s.ReadFile(passwordFile, maxPasswordFile)
+	if err != nil {
+		return nil, err
 	}
-	return nil, nil //nolint:nilnil // the files are PEM
+	defer clear(data)
+	password, err := userinput.Secret(passwordFile, data)
+	if err != nil {
+		return nil, err
+	}
+	if strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return nil, cmdutil.Usagef("the password in %s must be printable ASCII, because Java cannot open PKCS#12 files with other passwords", passwordFile)
+	}
+	return &keystore{s, password}, nil
 }
 
 // read returns the private key and its certificate.
@@ -131,19 +149,13 @@ func (k *keystore) alias(name string) string {
 	return certfile.Alias(data, k.password)
 }
 
-// holdsPEM reports whether the file is PEM despite its name, as earlier releases wrote it.
-func (k *keystore) holdsPEM(name string) bool {
-	data, err := k.s.ReadFile(name, keyfile.MaxSize)
-	return err == nil && bytes.HasPrefix(data, []byte("-----BEGIN CERTIFICATE-----"))
-}
-
 // checkReplaceable refuses to overwrite a private key other than key, because the file may be its
 // only copy. key is nil if it has not been generated yet.
 func (k *keystore) checkReplaceable(name string, key crypto.Signer) error {
 	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if k.holdsPEM(name) {
+	if fileformat.Inspect(name).Format == fileformat.PEM {
 		return k.s.ProtectKeys(name)
 	}
 	if key != nil {
@@ -181,13 +193,14 @@ func (k *keystore) write(name string, key crypto.Signer, c *wire.IssuedCertifica
 
 // An outputFile is the --out of a certificate command.
 type outputFile struct {
-	name     string        // "" = none
-	keystore *keystore     // for a PKCS#12 name
-	key      crypto.Signer // likewise
-	edit     editor        // nil = the certificates are the whole content
-	newKey   *keyOutput    // nil = the key stays
+	name     string            // "" = none
+	format   fileformat.Format // unless edit is set
+	keystore *keystore         // nil without --password-file
+	key      crypto.Signer     // for PKCS#12
+	edit     editor            // nil = the certificates are the whole content
+	newKey   *keyOutput        // nil = the key stays
 
-	rootIsDER bool // a renewal keeps the format of --root-out
+	isRenewal bool
 }
 
 func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
@@ -213,7 +226,7 @@ func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
 			return fmt.Errorf("update %s: %w", o.name, err)
 		}
 		return cmdutil.ReplaceFile(o.name, data, cmdutil.SecretMode)
-	case cmdutil.IsPKCS12(o.name):
+	case o.format == fileformat.PKCS12:
 		return o.keystore.write(o.name, o.key, c)
 	}
 	content, err := o.encode(s, c)
@@ -225,7 +238,7 @@ func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
 
 // encode returns the content of a PEM or DER file that has nothing but the new certificates.
 func (o outputFile) encode(s *cmdutil.Session, c *wire.IssuedCertificate) ([]byte, error) {
-	if !s.WritesDER(o.name) {
+	if o.format != fileformat.DER {
 		return []byte(c.PEM + c.ChainPEM), nil
 	}
 	renewal, err := renewalOf(c)

@@ -89,12 +89,12 @@ func TestPKCS12(t *testing.T) {
 	for args, want := range map[string]string{
 		issue + "--out c.p12":                                    "--password-file",
 		issue + "--out c.pem":                                    "--key-out",
-		issue + "--out c.pem --key-out c.p12":                    "writes PEM",
+		issue + "--out c.pem --key-out c.p12":                    "implies PKCS#12",
 		issue + "--out c.pem --key-out c.key --password-file pw": "applies only",
 		issue + "--out a.p12 --password-file pw":                 "will not be overwritten",
 		"cert renew a.p12 --out b.PFX --password-file pw":        "will not be overwritten",
 		"cert renew a.p12 --password-file wrong":                 "password is wrong",
-		"cert sign --issuer corp --csr b.pem --out c.p12":        "writes PEM",
+		"cert sign --issuer corp --csr b.pem --out c.p12":        "implies PKCS#12",
 	} {
 		if got := run(args); got.Code == cmdutil.ExitOK || !strings.Contains(got.Stderr, want) || serial != issued {
 			t.Errorf("%s: %+v, want %q and no request", args, got, want)

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/fileformat"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -55,7 +56,7 @@ func newCmdSSHSign() *cmdutil.Command {
 			"chancery ssh sign people ~/.ssh/id_ed25519.pub --login deploy",
 			"chancery ssh sign hosts /etc/ssh/ssh_host_ed25519_key.pub --host web-1.example.com",
 			"chancery key create people --purpose ssh --custody shared --no-escrow --owner it --reason logins",
-			"chancery key export people --format ssh --out people.pub",
+			"chancery key export people --out people.pub",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("public-key", "certify the SSH public key in `FILE`"),
@@ -108,6 +109,9 @@ func signSSH(s *cmdutil.Session) error {
 		return cmdutil.Usagef("%s is the public key: choose another file for the certificate", out)
 	}
 	if err := s.ProtectKeys(out); err != nil {
+		return err
+	}
+	if _, err := s.OutputFormat(out, fileformat.OpenSSH); err != nil {
 		return err
 	}
 	if err := cmdutil.CheckReplaceable(out); err != nil {

@@ -12,6 +12,10 @@ import (
 
 // exportCachedCAs writes the node CAs that the client trusts. It sends no request.
 func exportCachedCAs(s *cmdutil.Session) error {
+	format, err := s.CABundleFormat(s.String("out"))
+	if err != nil {
+		return err
+	}
 	c, err := s.Client()
 	if err != nil {
 		return err
@@ -42,5 +46,5 @@ func exportCachedCAs(s *cmdutil.Session) error {
 			comments = nodetrust.Comments(string(file))
 		}
 	}
-	return s.WriteFile(s.String("out"), append([]byte(comments), bundle...), 0o644)
+	return s.WritePEMAs(s.String("out"), format, append([]byte(comments), bundle...))
 }

@@ -80,11 +80,15 @@ func runClusterCA(s *cmdutil.Session) error {
 	if s.Bool("cached") {
 		return exportCachedCAs(s)
 	}
+	format, err := s.CABundleFormat(s.String("out"))
+	if err != nil {
+		return err
+	}
 	cl, err := cmdutil.Call(s, (*client.Client).Cluster)
 	if err != nil {
 		return err
 	}
-	return s.WriteFile(s.String("out"), []byte(cl.CABundle), 0o644)
+	return s.WritePEMAs(s.String("out"), format, []byte(cl.CABundle))
 }
 
 func newCmdClusterRaiseFormat() *cmdutil.Command {

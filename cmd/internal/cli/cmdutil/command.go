@@ -119,7 +119,7 @@ func (c *Command) Build() *cli.Command {
 func (c *Command) execute(ctx *cli.Context) error {
 	if c.OnNode != nil && slices.ContainsFunc(c.OnNode.Flags, func(f Flag) bool { return ctx.IsSet(f.name) }) {
 		onNode := *c.OnNode
-		// It also writes the files of this command's flags, whose names must be checked.
+		// It also writes the files of this command's flags, so it must know them as outputs.
 		outputs := slices.DeleteFunc(slices.Clone(c.Flags), func(f Flag) bool { return f.file != OutputKind })
 		onNode.Flags = slices.Concat(onNode.Flags, outputs)
 		return onNode.execute(ctx)
@@ -155,9 +155,7 @@ func (c *Command) execute(ctx *cli.Context) error {
 	}
 	defer s.close()
 	s.Sentence = c.Sentence
-	if err = c.Run(s); err == nil {
-		s.WarnOfMisnamedFiles()
-	}
+	err = c.Run(s)
 	return s.finishText(s.addContextFileHint(s.addCause(err, c.Mutates || c.Sentence != "")))
 }
 

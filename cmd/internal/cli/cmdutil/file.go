@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 
 	"filippo.io/age/armor"
@@ -28,9 +27,6 @@ func (s *Session) WriteFile(name string, b []byte, mode fs.FileMode) error {
 			return fmt.Errorf("write output: %w", err)
 		}
 		return nil
-	}
-	if IsPKCS12(name) && bytes.HasPrefix(b, []byte("-----BEGIN ")) {
-		return Usagef("this command writes PEM, but %s names a PKCS#12 file: choose a .pem name", name)
 	}
 	s.recordFile(name)
 	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
@@ -206,9 +202,3 @@ func ReplacePrivateFile(path string, b []byte, sync osfile.SyncMode) error {
 
 // MaxSSHFile is the size limit for SSH key and certificate files.
 const MaxSSHFile = 64 << 10
-
-// IsPKCS12 reports whether a file name has an extension of PKCS#12.
-func IsPKCS12(name string) bool {
-	ext := strings.ToLower(filepath.Ext(name))
-	return ext == ".p12" || ext == ".pfx"
-}

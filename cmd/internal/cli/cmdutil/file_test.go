@@ -84,7 +84,7 @@ func TestProtectKeysDecidesByContent(t *testing.T) {
 		{"ber", "\x30\x80\x02\x01\x03\x30\x80\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01", true},
 		{"store.bks", "\x00\x00\x00\x02\x00\x00\x00\x14\xff", true},
 		{"key.cer", must(x509.MarshalPKCS8PrivateKey(key)), true},
-		{"cacerts", trustStore, true}, // it would become PEM
+		{"cacerts", must(pkcs12.Passwordless.EncodeTrustStore([]*x509.Certificate{cert}, "")), true},
 		{"trust.p12", trustStore, false},
 		{"trust.jks", certPEM, false},
 		{"pem.p12", certPEM, false},

@@ -28,7 +28,6 @@ type Flag struct {
 	required    bool
 	hidden      bool
 	allowEmpty  bool
-	pkcs12      bool
 	list        listKind
 	query       string
 	complete    Completer

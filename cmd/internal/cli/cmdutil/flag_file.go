@@ -34,9 +34,6 @@ func BinaryFile(name, usage string) Flag { return String(name, usage).withFile(B
 // OutputFile declares a flag for a file that the command writes.
 func OutputFile(name, usage string) Flag { return String(name, usage).withFile(OutputKind) }
 
-// WritesPKCS12 declares that an OutputFile is PKCS#12 if its name ends in .p12 or .pfx.
-func (f Flag) WritesPKCS12() Flag { f.pkcs12 = true; return f }
-
 func (f Flag) withFile(kind FileKind) Flag { f.file = kind; return f }
 
 // FileKind returns how the command uses the flag's file.

@@ -10,7 +10,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,7 +45,6 @@ type Session struct {
 	identity    []byte       // content of --identity, which may be a pipe
 	aged        atomic.Bool  // the user was told that the answer may be old
 	position    seenPosition // of Conn, when it was last loaded or saved
-	misnamed    sync.Map     // the files that WarnOfMisnamedFiles has reported
 	responded   atomic.Bool
 	longRunning bool // NoTimeout was called
 

@@ -45,7 +45,6 @@ type trustSetID struct {
 type installer struct {
 	out     string                      // "" if there are no files
 	reload  func(context.Context) error // nil without --exec
-	written func()                      // called after the files were written; may be nil
 	log     *slog.Logger
 	changed chan struct{} // wakes the reporter
 	krl     *installer    // nil without a KRL
@@ -175,9 +174,6 @@ func (in *installer) install(ctx context.Context) (err error) {
 	}
 	if err != nil {
 		return err
-	}
-	if in.written != nil {
-		in.written()
 	}
 	switch {
 	case in.reload == nil:

@@ -77,7 +77,6 @@ func newProbes(s *cmdutil.Session) (*probeSchedule, error) {
 		probers = append(probers, p)
 	}
 	schedule := newProbeSchedule(probers...)
-	schedule.readsOneKey = s.String("format") == formatPEM
 	return schedule, nil
 }
 

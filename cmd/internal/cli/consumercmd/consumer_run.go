@@ -12,12 +12,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/fileformat"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -197,14 +199,6 @@ func confirmedView(c *wire.Confirmed) output.View {
 // maxKeySetFile is the size of the largest JWK Set that is read.
 const maxKeySetFile = lifecycle.MaxTrustSetBytes
 
-// Values of --format.
-const (
-	formatJWKS = "jwks"
-	formatSSH  = "ssh"
-	formatCRL  = "crl"
-	formatPEM  = "pem"
-)
-
 func newCmdConsumerRun() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "run",
@@ -223,6 +217,9 @@ func newCmdConsumerRun() *cmdutil.Command {
 			like 'chancery crl fetch'. Pass the verifier's own trust store as --roots; the command
 			never changes it.
 
+			Without --format, an existing file keeps its format, and a name such as keys.json or
+			release.pem chooses it. Otherwise an SSH CA gets ssh, a CA gets crl, and any other key jwks.
+
 			With --once, the exit code is 5 if --roots contains a revoked root, a required CRL is
 			missing or about to expire, or a probe is inconclusive or shows that something revoked is
 			accepted.
@@ -233,18 +230,19 @@ func newCmdConsumerRun() *cmdutil.Command {
 			for JWTs, and key.pem, message and signature for artifacts.` + sidecarHelp + probeHelp,
 		Examples: []string{
 			"chancery consumer run eu --out web.jwks",
-			"chancery consumer run edge --format crl --roots root.pem --out crls.pem --exec 'systemctl reload nginx'",
-			"chancery consumer run servers --format ssh --out ca.pub --probe ssh://127.0.0.1:22",
+			"chancery consumer run edge --roots root.pem --out crls.pem --exec 'systemctl reload nginx'",
+			"chancery consumer run servers --out ca.pub --probe ssh://127.0.0.1:22",
 			"chancery consumer run api --probe https://api.example.com/me",
 			"chancery consumer run sites --probe 10.0.0.5:443=https://a.example.com/ --probe tls://10.0.0.6:8443",
 		},
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.OutputFile("out", "write the public keys or CRLs to `FILE`; required without a probe"),
-			cmdutil.Enum("format", "write --out in `FORMAT`", formatJWKS, formatSSH, formatCRL, formatPEM).Default(formatJWKS),
-			cmdutil.OutputFile("revoked-out", "write the SSH key revocation list (KRL) to `FILE`; use with --format=ssh").
+			cmdutil.Enum("format", "write --out in `FORMAT`", "jwks", "ssh", "crl", "pem").
+				DefaultText("crl with --roots; otherwise chosen by the file, or else by the key's purpose"),
+			cmdutil.OutputFile("revoked-out", "write the SSH key revocation list (KRL) of an SSH CA to `FILE`").
 				DefaultText("the --out path plus .krl"),
-			cmdutil.InputFile("roots", "verify the CRLs with the root certificates in `FILE`; required with --format=crl"),
-			cmdutil.StringSlice("url", "download CRLs from `URL`; use with --format=crl").DefaultText("the key's CRLs on each public address"),
+			cmdutil.InputFile("roots", "verify the CRLs with the root certificates in `FILE`; required for CRLs"),
+			cmdutil.StringSlice("url", "download CRLs from `URL`").DefaultText("the key's CRLs on each public address"),
 			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS or CHANCERY_CRL_FILE").
 				Alias("exec-shell").AllowEmpty(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
@@ -259,8 +257,8 @@ func newCmdConsumerRun() *cmdutil.Command {
 }
 
 func checkRunFlags(s *cmdutil.Session, probes bool) error {
-	out, format := s.String("out"), s.String("format")
-	for _, flag := range []string{"format", "exec", "test-exec", "revoked-out"} {
+	out := s.String("out")
+	for _, flag := range []string{"format", "exec", "test-exec", "revoked-out", "roots"} {
 		if out == "" && s.IsSet(flag) && s.String(flag) != "" {
 			return cmdutil.Usagef("--%s requires --out", flag)
 		}
@@ -272,20 +270,6 @@ func checkRunFlags(s *cmdutil.Session, probes bool) error {
 		return cmdutil.Usagef("consumer run requires --out, --probe or --probe-exec")
 	case out == "-" || s.String("roots") == "-":
 		return cmdutil.Usagef("--out and --roots must be the files that the verifier reads")
-	case format != formatCRL && (s.IsSet("roots") || s.IsSet("url")):
-		return cmdutil.Usagef("--roots and --url require --format=crl")
-	case format == formatCRL && !s.IsSet("roots"):
-		return cmdutil.Usagef("--format=crl requires --roots: pass the root certificates that the verifier trusts")
-	case format == formatCRL && s.IsSet("test-exec"):
-		return cmdutil.Usagef("--test-exec cannot be used with --format=crl")
-	case format == formatCRL && isSamePath(out, s.String("roots")):
-		return cmdutil.Usagef("--out and --roots must be different files")
-	case format == formatSSH && isSamePath(out, s.String("revoked-out")):
-		return cmdutil.Usagef("--out and --revoked-out must be different files")
-	case format == formatJWKS && s.IsSet("revoked-out"): // released versions accept this
-		s.Notef("warning: --revoked-out is ignored without --format=ssh")
-	case format != formatSSH && s.IsSet("revoked-out"):
-		return cmdutil.Usagef("--revoked-out requires --format=ssh")
 	}
 	return s.ProtectKeys(out, s.String("revoked-out"))
 }
@@ -309,27 +293,37 @@ func runConsumer(s *cmdutil.Session) error {
 		s.NoTimeout()
 	}
 	deferTokenErrors(s)
-	f, err := newFollower(s)
+	connect := sync.OnceValues(func() (*client.Follower, error) { return newFollower(s) })
+	format, err := chooseFormat(s, connect)
+	if errors.Is(err, context.Canceled) && !s.Bool("once") {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	a := newAgent(f, s.String("out"), reloadCommand(s), s.Duration("every"))
+	f, err := connect()
+	if err != nil {
+		return err
+	}
+	if probes != nil {
+		probes.readsOneKey = format == fileformat.PEM
+	}
+	a := newAgent(f, s.String("out"), reloadCommand(s, format), s.Duration("every"))
 	a.savePosition, a.reporter.token = s.SavePosition, s.TokenSource
 	a.reporter.probes = probes
-	a.files.written = s.WarnOfMisnamedFiles
-	switch format := s.String("format"); {
+	switch {
 	case s.String("out") == "":
-	case format == formatCRL:
+	case format == fileformat.CRL:
 		crls, err := openCRLFiles(s, f, a.files)
 		if err != nil {
 			return err
 		}
 		defer crls.updater.Close()
 		a.lists = crls
-	case format == formatSSH:
+	case format == fileformat.OpenSSH:
 		sshd := &sshdFiles{follower: f, keys: s.String("out"), revoked: cmp.Or(s.String("revoked-out"), s.String("out")+".krl"), files: a.files.addKRL()}
 		a.encode, a.lists = sshd.encode, sshd
-	case format == formatPEM:
+	case format == fileformat.PEM:
 		a.encode = (&pemFile{follower: f, out: s.String("out")}).encode
 	default:
 		a.encode = encodeJWKS
@@ -369,12 +363,12 @@ func runConsumer(s *cmdutil.Session) error {
 }
 
 // reloadCommand returns nil without --exec.
-func reloadCommand(s *cmdutil.Session) func(context.Context) error {
+func reloadCommand(s *cmdutil.Session, format fileformat.Format) func(context.Context) error {
 	line, env := s.String("exec"), "CHANCERY_JWKS="
 	if line == "" {
 		return nil
 	}
-	if s.String("format") == formatCRL {
+	if format == fileformat.CRL {
 		env = "CHANCERY_CRL_FILE="
 	}
 	return func(ctx context.Context) error {

@@ -21,6 +21,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/crlfile"
+	"github.com/chancery-project/chancery/cmd/internal/fileformat"
 	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -52,6 +53,9 @@ type Update struct {
 func Open(s *cmdutil.Session) (*Updater, error) {
 	u := &Updater{out: s.String("out"), roots: s.String("roots"), Warn: func(text string) { s.Notef("warning: %s", output.Sanitize(text)) }}
 	if err := s.ProtectKeys(u.out); err != nil { // or the hint below would advise deleting a key
+		return nil, err
+	}
+	if _, err := s.OutputFormat(u.out, fileformat.CRL, fileformat.PEM); err != nil {
 		return nil, err
 	}
 	switch lock, err := osfile.Lock(u.out + ".lock"); {

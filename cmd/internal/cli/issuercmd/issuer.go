@@ -117,7 +117,7 @@ func newCmdIssuerShow() *cmdutil.Command {
 		Summary:  "show an issuer and its CA certificates",
 		Examples: []string{"chancery issuer show corp --roots root.pem", "chancery issuer show corp --roots trust.p12"},
 		Flags: []cmdutil.Flag{
-			cmdutil.OutputFile("roots", "write the root certificates to `FILE` as PEM, or to a .p12 or .pfx file as a trust store for Java").WritesPKCS12(),
+			cmdutil.TrustFileFlag("roots", "the root certificates"),
 			cmdutil.DERFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
@@ -126,14 +126,15 @@ func newCmdIssuerShow() *cmdutil.Command {
 }
 
 func showIssuer(s *cmdutil.Session) error {
-	if err := cmp.Or(s.CheckDERFlag(s.String("roots")), s.ProtectKeys(s.String("roots"))); err != nil {
+	roots := cmdutil.TrustFile{Name: s.String("roots")}
+	if err := cmp.Or(s.CheckDERFlag(roots.Name), s.CheckTrustFileName(roots)); err != nil {
 		return err
 	}
 	is, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Issuer, s.Arg(0)))
 	if err != nil {
 		return err
 	}
-	if f := s.String("roots"); f != "" {
+	if roots.Name != "" {
 		switch {
 		case is.RootsPEM == "" && is.Imported != nil && is.Imported.MissingEntries > 0:
 			return fmt.Errorf("the import of %s is incomplete: chancery issuer import-crl %[1]s --crl FILE", is.Name)
@@ -146,11 +147,7 @@ func showIssuer(s *cmdutil.Session) error {
 		case is.RootElsewhere != "":
 			s.Notef("the file omits the external root %s", is.RootElsewhere)
 		}
-		roots, err := cmdutil.EncodeRoots(f, is.RootsPEM, s.WritesDER(f))
-		if err != nil {
-			return err
-		}
-		if err := s.WriteFile(f, roots, 0o644); err != nil {
+		if err := s.UpdateTrustFile(roots, is.RootsPEM, is.RevokedRootKIDs); err != nil {
 			return err
 		}
 	}

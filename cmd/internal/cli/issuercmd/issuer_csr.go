@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/fileformat"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -52,6 +53,9 @@ func newCmdIssuerCSR() *cmdutil.Command {
 func requestCACerts(s *cmdutil.Session) error {
 	if s.String("out") != "" && (s.String("node") == "" || s.String("dir") != "") {
 		return cmdutil.Usagef("--out writes one request and requires --node; to write all requests, use --dir instead")
+	}
+	if _, err := requestFormat(s, s.String("out")); err != nil {
+		return err
 	}
 	c, err := s.Client()
 	if err != nil {
@@ -129,6 +133,10 @@ func certified(i wire.IssuerInstance) bool {
 	return i.Subject != "" && time.Now().Before(from.Add(to.Sub(from)/2))
 }
 
+func requestFormat(s *cmdutil.Session, file string) (fileformat.Format, error) {
+	return s.OutputFormat(file, fileformat.PEM, fileformat.DER)
+}
+
 func showRequests(s *cmdutil.Session, all caCertRequests) error {
 	dir, out := s.String("dir"), s.String("out")
 	if dir != "" {
@@ -143,7 +151,11 @@ func showRequests(s *cmdutil.Session, all caCertRequests) error {
 			file = filepath.Join(dir, r.Issuer+"-"+r.Node+".csr")
 		}
 		if file != "" {
-			if err := s.WriteFile(file, []byte(r.PEM), 0o644); err != nil {
+			format, err := requestFormat(s, file)
+			if err != nil {
+				return err
+			}
+			if err := s.WritePEMAs(file, format, []byte(r.PEM)); err != nil {
 				return err
 			}
 		} else {

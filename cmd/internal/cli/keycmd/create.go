@@ -177,7 +177,7 @@ func firstUse(name string, purpose lifecycle.Purpose) output.Step {
 	case purpose.SignsTokens():
 		return output.Step{Label: "Sign a JWT", Command: "chancery jwt sign " + name + " --claims FILE"}
 	case purpose == lifecycle.ForSSH:
-		return output.Step{Label: "Export it for sshd", Command: "chancery key export " + name + " --format ssh"}
+		return output.Step{Label: "Export it for sshd", Command: "chancery key export " + name}
 	case purpose.SignsBytes():
 		return output.Step{Label: "Sign a file", Command: "chancery sign " + name + " --in FILE --out FILE.sig"}
 	}

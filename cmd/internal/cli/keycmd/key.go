@@ -1,7 +1,6 @@
 package keycmd
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 	"time"
@@ -297,63 +296,4 @@ func newCmdKeyHistory() *cmdutil.Command {
 
 func keyHistory(s *cmdutil.Session) error {
 	return cmdutil.PrintList(s, cmdutil.WithArg((*client.Client).History, s.Arg(0)), output.EventListView)
-}
-
-func newCmdKeyExport() *cmdutil.Command {
-	return &cmdutil.Command{
-		Name:    "export",
-		Args:    "NAME",
-		Summary: "export a key's public keys",
-		Description: `
-			By default, the command exports every public key that verifiers should currently accept.
-			For sshd, use the ssh format for TrustedUserCAKeys and the krl format for RevokedKeys.
-
-			If the key was created with --escrow, an admin can export its encrypted recovery copy
-			with --format=escrow. To decrypt the copy, you need the private escrow key.`,
-		Examples: []string{
-			"chancery key export ci --format jwks > ci.jwks",
-			"chancery key export ci --node n1 --format pem > n1.pem",
-			"chancery key export people --format ssh > people.pub",
-			"chancery key export root --format escrow --out root.escrow",
-		},
-		Flags: []cmdutil.Flag{
-			cmdutil.Enum("format", "write the keys in `FORMAT`", "pem", "der", "jwks", "ssh", "krl", formatEscrow).
-				Default("pem").Query(wire.QueryFormat),
-			cmdutil.Uint64("version", "export only version `N`").Query(wire.QueryVersion),
-			cmdutil.String("kid", "export only the public key whose ID is `KID`; the first 8 characters are enough").Query(wire.QueryKID),
-			cmdutil.String("node", "export only the public keys of `NODE`").
-				Query(wire.QueryNode).Complete(cmdutil.NodeNames),
-			cmdutil.OutputFile("out", "write to `FILE`").DefaultText("stdout"),
-		},
-		Complete: []cmdutil.Completer{cmdutil.KeyNames},
-		Run:      exportKey,
-	}
-}
-
-func exportKey(s *cmdutil.Session) error {
-	if s.String("format") == formatEscrow {
-		return exportEscrow(s)
-	}
-	chosen, err := s.Filters()
-	if err != nil {
-		return err
-	}
-	b, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Export, s.Arg(0)), chosen...)
-	if err != nil {
-		return err
-	}
-	if n := bytes.Count(b, []byte("-----BEGIN ")); n > 1 {
-		s.Warn([]string{fmt.Sprintf("exporting %d public keys, oldest first; cosign and OpenSSL read only the first: select one with --version, --node or --kid. ", n) +
-			singleKeyAdvice(s, s.Arg(0))})
-	}
-	return s.WriteFile(s.String("out"), b, 0o644)
-}
-
-// singleKeyAdvice tells how to get one public key that verifies all new signatures.
-func singleKeyAdvice(s *cmdutil.Session, name string) string {
-	k, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Key, name), client.Patience(time.Second))
-	if err == nil && k.Custody != lifecycle.Distributed && k.ActiveVersion != 0 {
-		return fmt.Sprintf("New signatures need the active version: chancery key export %s --version %d", name, k.ActiveVersion)
-	}
-	return "One node's key pair does not verify another's signatures; to give all nodes the same one: chancery key rotate " + name + " --custody shared --escrow FILE"
 }

@@ -114,7 +114,7 @@ SSH LOGIN:
 Create an SSH CA. Set TrustedUserCAKeys in sshd_config to a copy of people.pub.
    chancery key create people --purpose ssh --custody shared --no-escrow \
       --owner it@example.com --reason 'server logins'
-   chancery key export people --format ssh --out people.pub
+   chancery key export people --out people.pub
 A user gets a certificate for the account of the same name, and ssh finds it.
    chancery principal add carol --role signer:people --context-out carol.context
    chancery --context ./carol.context ssh sign ~/.ssh/id_ed25519.pub

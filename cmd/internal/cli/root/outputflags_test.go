@@ -7,8 +7,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 )
 
-// TestOutputFlags checks that no file escapes Session.WarnOfMisnamedFiles, which needs a Session
-// and finds the files by the kind of their flags.
+// TestOutputFlags checks that a Session knows each output file, which it finds by the kind of its flag.
 func TestOutputFlags(t *testing.T) {
 	var walk func(name string, c *cmdutil.Command)
 	walk = func(name string, c *cmdutil.Command) {

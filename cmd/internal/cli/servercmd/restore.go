@@ -199,6 +199,10 @@ func runClusterCA(s *cmdutil.Session) error {
 	if s.Bool("cached") {
 		return cmdutil.Usagef("--cached cannot be combined with --config")
 	}
+	format, err := s.CABundleFormat(s.String("out"))
+	if err != nil {
+		return err
+	}
 	conf, err := loadConfig(s.Context)
 	if err != nil {
 		return err
@@ -209,7 +213,7 @@ func runClusterCA(s *cmdutil.Session) error {
 	}
 	out := s.String("out")
 	_, missing := os.Lstat(out)
-	if err := s.WriteFile(out, bundle, 0o644); err != nil || out == "" || out == "-" {
+	if err := s.WritePEMAs(out, format, bundle); err != nil || out == "" || out == "-" {
 		return err
 	}
 	s.Announce(s.Summary(out))
