@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/publish/crl"
 	"github.com/chancery-project/chancery/authority/publish/ocsp"
@@ -25,7 +26,7 @@ var (
 	pkiHeld     = pkiDesc("certificates_held", "Certificates that are revoked temporarily, with the reason certificateHold.", "issuer", "kid")
 	pkiIntents  = pkiDesc("intents_unfinished", "Certificates whose issuance has started but not completed.", "issuer", "kid")
 	pkiEnding   = pkiDesc("certificates_ending", "Number of certificates that expire soon. The days label gives the period: 7 or 30 days. The count includes revoked and renewed certificates, and is updated every 5 minutes.", "issuer", "days")
-	pkiCAEnds   = pkiDesc("ca_certificate_expires_seconds", "Time until the first certificate expires in the chain of one of the issuer's key pairs, including its own and an external root. It is negative if a certificate above its own has expired.", "issuer", "kid", "node")
+	pkiCAEnds   = pkiDesc("ca_certificate_expires_seconds", "Time until the first certificate expires in the chain of one of the issuer's key pairs, including its own and an external root. It is negative once one of them has expired.", "issuer", "kid", "node")
 	pkiEntries  = pkiDesc("crl_entries", "Number of revoked certificates that this CA key pair will list in its next CRL.", "issuer", "kid")
 	pkiNumber   = pkiDesc("crl_number", "Sequence number (CRL Number extension) of the CRL that this node serves.", "issuer", "kid")
 	pkiAge      = pkiDesc("crl_age_seconds", "Age of the CRL that this node serves.", "issuer", "kid")
@@ -90,6 +91,7 @@ func (c *pkiCollector) Collect(out chan<- prometheus.Metric) {
 	sums := map[lifecycle.KeyID][]uint64{}
 	for _, ca := range v.CACerts("") {
 		c.instance(out, v, ca, now)
+		exportChainEnd(out, v, ca, now)
 		if sums[ca.Issuer] == nil {
 			sums[ca.Issuer] = make([]uint64, len(endingDays))
 		}
@@ -102,6 +104,26 @@ func (c *pkiCollector) Collect(out chan<- prometheus.Metric) {
 			out <- prometheus.MustNewConstMetric(pkiEnding, prometheus.GaugeValue, float64(n), string(issuer), endingDays[i].label)
 		}
 	}
+}
+
+// exportChainEnd exports when the chain of a key pair expires. It continues after the expiry while the issuer
+// depends on that key pair, so that an alert does not end when issuance fails.
+func exportChainEnd(out chan<- prometheus.Metric, v *state.View, ca *lifecycle.CACert, now time.Time) {
+	if ca.Revocation != nil {
+		return
+	}
+	if expired := !time.UnixMilli(int64(ca.NotAfter)).After(now); expired {
+		isActive := v.Key(ca.Issuer).Active == ca.Version && len(health.Cluster{View: v}.CAHolders(ca).Remaining()) > 0
+		if !isActive {
+			return
+		}
+	}
+	node := ca.Node.Short()
+	if n := v.Node(ca.Node); n != nil {
+		node = n.Name
+	}
+	chainLeft := time.UnixMilli(int64(report.ChainEnd(v, ca))).Sub(now)
+	out <- prometheus.MustNewConstMetric(pkiCAEnds, prometheus.GaugeValue, chainLeft.Seconds(), string(ca.Issuer), ca.KID, node)
 }
 
 // instance exports the metrics of one instance of an issuer. It omits instances that no longer
@@ -121,14 +143,6 @@ func (c *pkiCollector) instance(out chan<- prometheus.Metric, v *state.View, ca 
 	show(pkiHeld, prometheus.GaugeValue, float64(t.Held))
 	show(pkiIntents, prometheus.GaugeValue, float64(t.Intents))
 	show(pkiEntries, prometheus.GaugeValue, float64(t.OnCRL))
-	if ca.Revocation == nil && time.UnixMilli(int64(ca.NotAfter)).After(now) {
-		node := ca.Node.Short()
-		if n := v.Node(ca.Node); n != nil {
-			node = n.Name
-		}
-		chainLeft := time.UnixMilli(int64(report.ChainEnd(v, ca))).Sub(now)
-		out <- prometheus.MustNewConstMetric(pkiCAEnds, prometheus.GaugeValue, chainLeft.Seconds(), issuer, ca.KID, node)
-	}
 	if p := c.crls.Get(ca.KID, 0); p != nil {
 		show(pkiNumber, prometheus.GaugeValue, float64(p.Number))
 		signed := p.ThisUpdate.Add(time.Duration(lifecycle.Backdate) * time.Millisecond)

@@ -54,6 +54,14 @@ func values(t *testing.T, c prometheus.Collector) map[string]float64 {
 	return out
 }
 
+func TestCAExpiryMetricOutlastsAnActiveCA(t *testing.T) {
+	p, c := newTestPKICollector(t)
+	c.clock = func() time.Time { return p.Corp[0].Cert.NotAfter.Add(time.Hour) }
+	if left := values(t, c)["chancery_pki_ca_certificate_expires_seconds corp n1"]; left >= 0 {
+		t.Errorf("an hour after the expiry, the metric is %v", left)
+	}
+}
+
 func TestCAExpiryMetricCoversTheChain(t *testing.T) {
 	p, c := newTestPKICollector(t)
 	p.External("partner", time.Hour)

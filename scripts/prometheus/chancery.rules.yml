@@ -157,7 +157,7 @@ groups:
           command: chancery status
           controls: "NIST SP 800-57 Part 1 Rev. 5, 7; NIST SP 800-207, 2.1 tenet 5"
 
-      # The metric has already waited two minutes. It is a notice, which the first group does not cover.
+      # The metric has already waited two minutes.
       - alert: ChanceryLeakedCertificateTrusted
         expr: max by (job) (chancery_leaked_certificate_verifiers) > 0
         for: 1m
@@ -482,6 +482,15 @@ groups:
         annotations:
           summary: "A CA key of {{ $labels.issuer }} is lost. Its certificates stop verifying in {{ $value | humanizeDuration }}."
           command: chancery status
+
+      # One alert for both codes, so that it does not resolve when the certificates expire.
+      - alert: ChanceryCertificatesNotRenewed
+        expr: max by (job) (chancery_problems{code=~"certificates_(ending|expired)"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Certificates that were not renewed expire within three days, or have expired."
+          command: chancery cert list --status late
 
       - alert: ChanceryCertificatesUnverifiable
         expr: max(chancery_custody_problems{code="certificates_unverifiable"}) > 0

@@ -142,6 +142,18 @@ tests:
           - {labels: '{alertname="ChanceryLeakedCertificateTrusted", severity="critical"}', value: 1}
       - {eval_time: 11m, expr: *firing}
 
+  - name: a late certificate expires
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'chancery_problems{job="pki", instance="n1", code="certificates_ending", severity="warning"}', values: 1x19 stale}
+      - {series: 'chancery_problems{job="pki", instance="n1", code="certificates_expired", severity="warning"}', values: _x20 1x10}
+    promql_expr_test:
+      - eval_time: 21m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryCertificatesNotRenewed", severity="warning"}', value: 1}
+
   - name: OCSP fails during a restart
     interval: 1m
     input_series:
