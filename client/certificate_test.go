@@ -34,6 +34,7 @@ func testCertificateStatus(t *testing.T) {
 		"revoked":         {wire.TypCertificate, func(c *wire.CertificateClaims) { c.CertificateStatus.Status = wire.Revoked }, wire.Revoked, nil},
 		"expired":         {wire.TypCertificate, func(c *wire.CertificateClaims) { c.CertificateStatus.Status = wire.CertificateEnded }, wire.CertificateEnded, nil},
 		"unknown":         {wire.TypCertificate, func(c *wire.CertificateClaims) { c.CertificateStatus.Status = wire.Unknown }, wire.Unknown, nil},
+		"failed chain":    {wire.TypCertificate, func(c *wire.CertificateClaims) { c.Deadline = &wire.ChainDeadline{Passed: true} }, wire.Unverifiable, nil},
 		"new word":        {wire.TypCertificate, func(c *wire.CertificateClaims) { c.CertificateStatus.Status = "fine" }, "", ErrForged},
 		"stale":           {wire.TypCertificate, func(c *wire.CertificateClaims) { c.Freshness = wire.Stale }, "", ErrForged},
 		"another serial":  {wire.TypCertificate, func(c *wire.CertificateClaims) { c.Serial = "01" + strings.Repeat("cd", lifecycle.SerialBytes-1) }, "", ErrOtherQuestion},

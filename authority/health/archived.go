@@ -11,12 +11,16 @@ import (
 const maxArchived = 20_000
 
 // An ArchiveCache retains the newest archived certificates. A certificate is archived a day after it
-// expires, but it still uses up its successor, and may itself lack one.
+// expires, but it still uses up its successor, and may itself lack one. The cache also retains the
+// names of the imported certificates.
 //
 // The zero value is ready, and it is safe for concurrent use.
 type ArchiveCache struct {
 	mu    sync.Mutex // held while reading, so that simultaneous requests share the work
 	files map[archiveVersion]*archiveFile
+
+	importedMu sync.Mutex // likewise, for imported
+	imported   *importedNames
 }
 
 // archiveVersion identifies the content of a file. The count of an open file grows.
@@ -24,8 +28,9 @@ type archiveVersion struct{ epoch, number, count uint64 }
 
 // An archiveFile has the certificates of one file that can have a derived successor. It never changes.
 type archiveFile struct {
-	certs  []*lifecycle.Certificate
-	byName map[string][]*lifecycle.Certificate
+	certs      []*lifecycle.Certificate
+	byName     map[string][]*lifecycle.Certificate
+	algorithms map[lifecycle.Serial]string // the keyAlgorithm of each of certs
 }
 
 // archived is the part of the archive that was read.
@@ -41,6 +46,16 @@ func (a *archived) named(name string) (certs []*lifecycle.Certificate) {
 	return certs
 }
 
+// algorithmOf returns the keyAlgorithm of a certificate, if it is among those that were read.
+func (a *archived) algorithmOf(serial lifecycle.Serial) (algorithm string, found bool) {
+	for _, f := range a.files {
+		if algorithm, found := f.algorithms[serial]; found {
+			return algorithm, true
+		}
+	}
+	return "", false
+}
+
 func (c *ArchiveCache) read(v *state.View) (*archived, error) {
 	files, omittedUntil, err := v.NewestCertificateArchives(maxArchived)
 	if err != nil {
@@ -53,12 +68,10 @@ func (c *ArchiveCache) read(v *state.View) (*archived, error) {
 		version := archiveVersion{v.Position().Epoch, a.ID.Number, a.Count}
 		f := c.files[version]
 		if f == nil {
-			certs, err := v.CertificatesInArchive(a)
-			if err != nil { // a node can lack a file, and the results then have a warning
+			if f, err = readArchiveFile(v, a); err != nil { // a node can lack a file, and the results then have a warning
 				all.omittedUntil = max(all.omittedUntil, a.LastExpiry)
 				continue
 			}
-			f = newArchiveFile(certs)
 		}
 		current[version] = f
 		all.files = append(all.files, f)
@@ -67,16 +80,25 @@ func (c *ArchiveCache) read(v *state.View) (*archived, error) {
 	return all, nil
 }
 
-func newArchiveFile(certs []*lifecycle.Certificate) *archiveFile {
-	f := &archiveFile{byName: map[string][]*lifecycle.Certificate{}}
+func readArchiveFile(v *state.View, a *lifecycle.Archive) (*archiveFile, error) {
+	certs, err := v.CertificatesInArchive(a)
+	if err != nil {
+		return nil, err
+	}
+	f := &archiveFile{byName: map[string][]*lifecycle.Certificate{}, algorithms: map[lifecycle.Serial]string{}}
 	for _, cert := range certs {
 		if !takesPartInRenewals(cert) || cert.ReplacedBy != nil {
 			continue
 		}
 		f.certs = append(f.certs, cert)
+		f.algorithms[cert.Serial] = ""
 		for _, name := range cert.Names() {
 			f.byName[name] = append(f.byName[name], cert)
 		}
 	}
-	return f
+	return f, v.EachDERInArchive(a, func(serial lifecycle.Serial, der []byte) {
+		if _, wanted := f.algorithms[serial]; wanted {
+			f.algorithms[serial] = keyAlgorithm(der)
+		}
+	})
 }

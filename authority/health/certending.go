@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -20,6 +21,7 @@ type Endings struct {
 	unserved certificateNames // no other certificate has their names
 	others   certificateNames // a replica has their names, their series of renewals is only derived, or their SSH CA fails
 	expired  certificateNames
+	doubts   []string // see RenewalList.Doubts
 }
 
 // certificateNames counts certificates, and retains the names of the first ones.
@@ -52,6 +54,7 @@ func (c Cluster) Endings(ctx context.Context) (found Endings, rows int, err erro
 	if err != nil {
 		return found, late.Rows, err
 	}
+	found.doubts = late.Doubts
 	validity, compared := c.Validity(), 0
 	for _, r := range late.Items {
 		cert, covered := r.Certificate, false
@@ -85,11 +88,16 @@ func (e Endings) Select(visible func(*lifecycle.Certificate) bool) Endings {
 		}
 		return selected
 	}
-	return Endings{unserved: selectFrom(e.unserved), others: selectFrom(e.others), expired: selectFrom(e.expired)}
+	return Endings{unserved: selectFrom(e.unserved), others: selectFrom(e.others), expired: selectFrom(e.expired), doubts: e.doubts}
 }
 
-// Expired returns the number of late certificates that have expired.
-func (e Endings) Expired() int { return e.expired.count }
+// FirstExpiry returns when the first of the late certificates expired, or 0 if none has.
+func (e Endings) FirstExpiry() (first lifecycle.Instant) {
+	for _, r := range e.expired.all {
+		first = min(cmp.Or(first, r.Certificate.NotAfter), r.Certificate.NotAfter)
+	}
+	return first
+}
 
 func (p *problems) endings() (Endings, error) {
 	if p.Endings != nil {
@@ -102,9 +110,19 @@ func (p *problems) endings() (Endings, error) {
 	return found, nil
 }
 
-// certificates reports certificates that expire soon and should have been renewed.
+// certificates reports certificates that should have been renewed, and expire soon or have expired. A read
+// error is a problem too, because it would otherwise end the alert about them.
 func (p *problems) certificates() {
-	found, _ := p.endings() // certificateNotices reports the error
+	found, err := p.endings()
+	if err != nil {
+		p.record(Problem{Code: codeRenewalsUnknown, Hint: "check this node's log and disk, or try another node",
+			Message: "this node could not read the certificates, so some may be late for renewal"}, "", err.Error())
+		return
+	}
+	if n := found.expired; n.count > 0 {
+		p.add(warning, codeCertificatesExpired, "", "issue new ones, or revoke those that are no longer needed: chancery cert list --status late",
+			"certificates have expired without a successor, and may still be served (%d): %s", n.count, n)
+	}
 	count, ends, them := found.unserved.count, "certificates end", "them"
 	if count == 0 {
 		return
@@ -118,16 +136,14 @@ func (p *problems) certificates() {
 func (p *problems) certificateNotices() {
 	found, err := p.endings()
 	if err != nil {
-		p.record(Problem{Code: codeRenewalsUnknown, Hint: "check this node's log and disk, or try another node",
-			Message: "this node could not read the certificates, so some may be late for renewal"}, "", err.Error())
-		return
+		return // certificates reports it
 	}
 	if n := found.others; n.count > 0 {
 		p.add(warning, codeCertificatesLate, "", "renew or revoke them: chancery cert list --status late",
 			"certificates that their holders have not renewed stop verifying within three days (%d): %s", n.count, n)
 	}
-	if n := found.expired; n.count > 0 {
-		p.add(warning, codeCertificatesExpired, "", "chancery report renewals; to dismiss one before 7 days have passed, "+dismissExpired,
-			"certificates have expired without a successor, and may still be served (%d): %s", n.count, n)
+	// A healthy cluster can have these doubts, and its operator cannot always remove them.
+	if len(found.doubts) > 0 {
+		p.add(warning, codeRenewalsUnknown, "", "chancery report renewals", "a late certificate may be hidden: %s", strings.Join(found.doubts, "; "))
 	}
 }

@@ -6,14 +6,14 @@ import (
 	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 const (
 	// singleUse is the lifetime below which a certificate is late only if it belongs to a series of renewals.
 	singleUse = 7 * lifecycle.Day
-	// expiredListed is how long a late certificate stays listed after it has expired, because a server
-	// may still present it.
-	expiredListed = 7 * lifecycle.Day
+	// expiredListed is how long a late certificate stays listed after it has expired.
+	expiredListed = lifecycle.LateAfterExpiry
 	// vaultLatePercent is later than Vault's agent renews: after 85 to 95% of the lifetime.
 	vaultLatePercent = 96
 )
@@ -30,7 +30,8 @@ type CertificateRenewal struct {
 	LateAt lifecycle.Instant
 	Late   bool
 
-	doubt doubt // empty if there is none
+	doubt     doubt // empty if there is none
+	mayBeLate bool  // it is late if the doubt is justified
 }
 
 // Warning returns why the statement about the certificate may be wrong, or "".
@@ -59,22 +60,72 @@ func (v *Validity) RenewalOf(cert *lifecycle.Certificate) (CertificateRenewal, e
 		mayBeInUse := s.doubt == doubtArchive || s.doubt == doubtRepeated
 		if mayBeInUse && cert.IsLive(v.cluster.Now) {
 			r.doubt = s.doubt
+			r.mayBeLate = v.unreplaced(cert, v.isInSeries(cert, s)).Late
 		}
 		return r, v.Err()
 	}
-	r := v.unreplaced(cert, s.inSeries || cert.Replaces != nil)
+	r := v.unreplaced(cert, v.isInSeries(cert, s))
 	if r.Needed {
 		r.doubt = s.doubt
+	}
+	if r.Needed && v.cluster.Now > cert.NotAfter.Add(state.CertificateGrace) {
+		r = v.checkArchived(cert, r)
 	}
 	return r, v.Err()
 }
 
-// RenewalOfImported is RenewalOf for a result of ImportedRow.
-func (v *Validity) RenewalOfImported(row *lifecycle.Certificate) (CertificateRenewal, error) {
-	if renewed, err := v.ImportedRenewed(row); err != nil || renewed {
-		return CertificateRenewal{Replaced: err == nil}, err
+// isInSeries reports whether cert is a renewal. A signing job or a person requests a short certificate
+// whenever they need one, so the interval since the last one shows nothing.
+func (v *Validity) isInSeries(cert *lifecycle.Certificate, s succession) bool {
+	if cert.Replaces != nil {
+		return true
 	}
-	return v.unreplaced(row, false), v.Err()
+	if !s.inSeries || cert.Person != "" {
+		return false
+	}
+	der, err := v.cluster.View.CertificateDER(cert.Serial) // such certificates are never archived
+	v.err = cmp.Or(v.err, err)
+	return !lifecycle.SignsForLater(der)
+}
+
+// checkArchived corrects r, the result of unreplaced, for a certificate that may have been archived.
+func (v *Validity) checkArchived(cert *lifecycle.Certificate, r CertificateRenewal) CertificateRenewal {
+	view := v.cluster.View
+	if _, wasRead := v.derived.archive.algorithmOf(cert.Serial); !wasRead {
+		stored, err := view.Certificate(cert.Serial)
+		v.err = cmp.Or(v.err, err)
+		if stored == nil && err == nil { // it was not compared with its successors
+			return CertificateRenewal{doubt: doubtExpired}
+		}
+		return r
+	}
+	// The cached row lacks a later revocation.
+	dismissal, err := view.Untracked(lifecycle.UntrackedID{KID: cert.IssuerKID, Serial: lifecycle.NewRawSerial(cert.Serial[:])})
+	v.err = cmp.Or(v.err, err)
+	if dismissal != nil {
+		return CertificateRenewal{}
+	}
+	return r
+}
+
+// RenewalOfImported is RenewalOf for a result of ImportedRow.
+func (v *Validity) RenewalOfImported(id lifecycle.UntrackedID, row *lifecycle.Certificate) (CertificateRenewal, error) {
+	all, err := v.successions()
+	if err != nil {
+		return CertificateRenewal{}, err
+	}
+	s, err := all.ofImported(id, row)
+	if err != nil {
+		return CertificateRenewal{}, err
+	}
+	if s.successor != nil {
+		return CertificateRenewal{Replaced: true}, v.Err()
+	}
+	r := v.unreplaced(row, false)
+	if r.Needed {
+		r.doubt = s.doubt
+	}
+	return r, v.Err()
 }
 
 // Late reports whether cert is late unless it has a successor that its row does not record.

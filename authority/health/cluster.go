@@ -58,12 +58,12 @@ func (p *problems) expiresSoon(from, until lifecycle.Instant) bool {
 	return p.Now.Add(min(expiryNotice, lifecycle.Milliseconds(until-from)/3)) > until
 }
 
-// adminTokens reports each admin whose last API token expires soon. A token that lasts a day or
-// less, such as that of a login, is meant to expire.
+// adminTokens reports each admin whose last API token expires soon, or has expired and is still in the
+// state. A token that lasts a day or less, such as that of a login, is meant to expire.
 func (p *problems) adminTokens() {
 	last := map[string]*lifecycle.Token{}
 	for _, t := range p.View.Tokens() {
-		if t.Account != nil || t.RevokedAt != 0 || t.Ended(p.Now) || t.ExpiresAt <= t.Created.At.Add(lifecycle.Day) {
+		if t.Account != nil || t.RevokedAt != 0 || t.ExpiresAt <= t.Created.At.Add(lifecycle.Day) {
 			continue
 		}
 		if other := last[t.Principal]; other == nil || t.ExpiresAt > other.ExpiresAt {
@@ -76,7 +76,7 @@ func (p *problems) adminTokens() {
 		if owner != nil && owner.RevokedAt == 0 && slices.ContainsFunc(owner.Grants, isAdmin) && p.expiresSoon(t.Created.At, t.ExpiresAt) {
 			p.record(Problem{Code: codeCredentialExpiring, Deadline: t.ExpiresAt,
 				Hint:    "chancery token create " + name + "; if it is no longer needed: chancery token revoke " + t.ID,
-				Message: fmt.Sprintf("the last API token of the admin %s expires %s", name, p.countdown(t.ExpiresAt))}, name, "")
+				Message: fmt.Sprintf("the last API token of the admin %s %s", name, p.expiry(t.ExpiresAt))}, name, "")
 		}
 	}
 }

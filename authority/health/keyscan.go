@@ -84,9 +84,10 @@ func (c Cluster) ScanKeys() KeyScan {
 		}
 		return true
 	})
+	p.found = nil
+	p.run(AboutConsumers, p.leakedCertificates)
 	// A status takes findings until it is full, so critical ones come first.
-	scan.found = append(scan.found, warnings...)
-	notices.run(AboutConsumers, notices.leakedCertificates)
+	scan.found = slices.Concat(scan.found, p.found, warnings)
 	surviving, survivingNotices := c.survivingRenewals()
 	scan.found = append(scan.found, surviving...)
 	scan.notices = append(notices.found, survivingNotices...)

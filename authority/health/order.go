@@ -16,11 +16,11 @@ var urgent = []Code{
 	EntriesLost, codeNoQuorum, codeNoLeader, codeNotVoting, codeDiskFull, codeRecoveryUnconfirmed,
 	// Verifiers accept what they should reject.
 	UnsignedChangeRejected, codeFenceOpen, SharedKeyExposed, RevocationUnpublished, CeremonyDue, RevocationLost, codeLeakedKeyTrusted,
-	codeRevokedAccepted, codeCompromisedLogin, codeCompromisePending,
+	codeLeakedCertificateTrusted, codeRevokedAccepted, codeCompromisedLogin, codeCompromisePending,
 	// A failed node causes many of the problems below.
 	codeKeyStoreFailed, codeKeyStoreSlow, codeDiskSlow, codeClockOff, codeLinkDown, codeCutOff, codeNodeUnreachable,
 	// Verifiers reject what they should accept, or nothing can be signed.
-	CRLExpired, Unverifiable, NoKeyPair, KeyUnavailable, codeKeyPairsWait, codeCannotIssue, codeKeyCertificateInvalid,
+	CRLExpired, Unverifiable, NoKeyPair, KeyUnavailable, codeKeyPairsWait, codeCannotIssue, codeKeyCertificateInvalid, codeCertificatesExpired,
 	// One more failure causes an outage.
 	codeNoSpareVoter, SingleHolder,
 }

@@ -109,6 +109,10 @@ const (
 	codeRevokedCAAccepted     Code = "revoked_ca_accepted"
 	codeKeyReported           Code = "key_reported_compromised" // a notice unless the report is about the key's own certificate
 	codeTaskFailing           Code = "task_failing"
+
+	codeCertificatesExpired      Code = "certificates_expired"
+	codeRenewalsUnknown          Code = "renewals_unknown" // a notice unless a read has failed
+	codeLeakedCertificateTrusted Code = "leaked_certificate_trusted"
 )
 
 // Codes of notices.
@@ -127,12 +131,8 @@ const (
 	codeLeaderRegionEmpty Code = "leader_region_without_voter"
 
 	codeCertificatesLate          Code = "certificates_late"
-	codeCertificatesExpired       Code = "certificates_expired"
 	codeCertificatesOutsideLimits Code = "certificates_outside_limits"
 	codeLimitsNotEnforced         Code = "limits_not_enforced"
-	codeRenewalsUnknown           Code = "renewals_unknown"
-
-	codeLeakedCertificateTrusted Code = "leaked_certificate_trusted"
 )
 
 // Codes lists the codes of problems with keys and CRLs.

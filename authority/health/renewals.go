@@ -24,6 +24,7 @@ const (
 type RenewalQuery struct {
 	Until    lifecycle.Instant // the latest due date; 0 = any
 	OnlyLate bool
+	AllLate  bool // Until does not apply to what is late
 
 	CAs          bool                       // roots, CA certificates and imported CRLs
 	Certificates bool                       // stored and imported certificates
@@ -57,6 +58,8 @@ type RenewalList struct {
 
 	// Warnings are the reasons why the list of certificates may be wrong. They name no certificate.
 	Warnings []string
+	// Doubts are those of Warnings that may hide a late certificate.
+	Doubts []string
 	// CAWarnings name the CAs that have unknown dates.
 	CAWarnings []string
 	// Rows is how many rows were read, which tells a cache how costly the list is.
@@ -69,6 +72,10 @@ type RenewalList struct {
 func (c Cluster) Renewals(ctx context.Context, q RenewalQuery) (RenewalList, error) {
 	q.Until = cmp.Or(q.Until, math.MaxInt64)
 	s := &renewalSearch{Cluster: c, query: q, validity: c.Validity(), limits: map[lifecycle.KeyID]*report.CAExpiry{}}
+	s.horizon = q.Until
+	if q.AllLate {
+		s.horizon = math.MaxInt64
+	}
 	var caErr, tokenErr, certErr error
 	if q.CAs {
 		var all []report.Renewal
@@ -106,12 +113,20 @@ type renewalSearch struct {
 	query    RenewalQuery
 	validity *Validity
 	list     RenewalList
+	horizon  lifecycle.Instant // the latest due date that the query can select
 
 	limits map[lifecycle.KeyID]*report.CAExpiry // the results of Validity.limitingCA
 }
 
+func (s *renewalSearch) selects(due lifecycle.Instant, late bool) bool {
+	if late {
+		return due <= s.horizon
+	}
+	return due <= s.query.Until && !s.query.OnlyLate
+}
+
 func (s *renewalSearch) add(r Renewal) (added bool) {
-	if r.Due > s.query.Until || (s.query.OnlyLate && !r.Late) {
+	if !s.selects(r.Due, r.Late) {
 		return false
 	}
 	s.list.Items = append(s.list.Items, r)
@@ -130,6 +145,14 @@ func (s *renewalSearch) warn(d doubt) {
 	}
 }
 
+// warnOfHidden is warn for a doubt that may hide a late certificate.
+func (s *renewalSearch) warnOfHidden(d doubt) {
+	s.warn(d)
+	if !slices.Contains(s.list.Doubts, string(d)) {
+		s.list.Doubts = append(s.list.Doubts, string(d))
+	}
+}
+
 // mayBeLate saves the search for a successor of a certificate without a deadline.
 func (s *renewalSearch) mayBeLate(issued, notAfter lifecycle.Instant) bool {
 	return s.Now >= lifecycle.RenewAfter(issued, notAfter)
@@ -137,7 +160,7 @@ func (s *renewalSearch) mayBeLate(issued, notAfter lifecycle.Instant) bool {
 
 // failsInTime reports whether the chain of a certificate of ca can fail within the query's period.
 func (s *renewalSearch) failsInTime(ca *lifecycle.CACert) bool {
-	return slices.ContainsFunc(s.validity.Deadlines(ca), func(d *Deadline) bool { return d.At <= s.query.Until })
+	return slices.ContainsFunc(s.validity.Deadlines(ca), func(d *Deadline) bool { return d.At <= s.horizon })
 }
 
 func (s *renewalSearch) addStored(ctx context.Context) error {
@@ -185,7 +208,7 @@ func (s *renewalSearch) addStored(ctx context.Context) error {
 			if limit := s.query.maxPerFailingCA; limit != 0 && read > limit {
 				break
 			}
-			if d := s.validity.Deadline(cert); d == nil || d.At > s.query.Until {
+			if d := s.validity.Deadline(cert); d == nil || d.At > s.horizon {
 				continue
 			}
 			if err := check(cert); err != nil {
@@ -211,17 +234,17 @@ func (s *renewalSearch) addStored(ctx context.Context) error {
 // byOwnDates returns the certificates in the state that the query may select whatever their chains, and
 // how many of them have expired.
 func (s *renewalSearch) byOwnDates() (serials []lifecycle.Serial, expired int, err error) {
-	rows, err := s.View.ToRenew(s.Now.Add(-expiredListed), s.query.Until, func(serial lifecycle.Serial, notAfter lifecycle.Instant, _ bool) {
+	rows, err := s.View.ToRenew(s.Now.Add(-expiredListed), s.horizon, func(serial lifecycle.Serial, notAfter lifecycle.Instant, _ bool) {
 		if notAfter < s.Now {
 			expired++
-		} else if s.query.OnlyLate && !s.mayBeLate(serial.At(), notAfter) {
+		} else if !s.selects(notAfter, s.mayBeLate(serial.At(), notAfter)) {
 			return
 		}
 		serials = append(serials, serial)
 	})
 	s.list.Rows += rows
 	if excess := expired - maxExpiredCompared; excess > 0 {
-		s.warn(doubtExpired)
+		s.warnOfHidden(doubtExpired)
 		return serials[excess:], maxExpiredCompared, err
 	}
 	return serials, expired, err
@@ -235,7 +258,7 @@ func (s *renewalSearch) recentlyArchived(limit int) (certs []*lifecycle.Certific
 	}
 	from := s.Now.Add(-expiredListed)
 	if all.archive.omittedUntil >= from {
-		s.warn(doubtExpired)
+		s.warnOfHidden(doubtExpired)
 	}
 	for _, f := range all.archive.files {
 		for _, cert := range f.certs {
@@ -243,7 +266,7 @@ func (s *renewalSearch) recentlyArchived(limit int) (certs []*lifecycle.Certific
 				continue
 			}
 			if len(certs) == limit {
-				s.warn(doubtExpired)
+				s.warnOfHidden(doubtExpired)
 				return certs, nil
 			}
 			s.list.Rows++
@@ -264,8 +287,7 @@ func (s *renewalSearch) addImported(ctx context.Context) error {
 	}
 	var all []dated
 	rows, err := s.View.ImportedToRenew(s.Now.Add(-expiredListed), math.MaxInt64, func(id lifecycle.UntrackedID, notBefore, notAfter lifecycle.Instant) {
-		selected := notAfter <= s.query.Until && (!s.query.OnlyLate || s.mayBeLate(notBefore, notAfter))
-		if selected || failing[id.KID] {
+		if s.selects(notAfter, s.mayBeLate(notBefore, notAfter)) || failing[id.KID] {
 			all = append(all, dated{id, notBefore, notAfter})
 		}
 	})
@@ -294,7 +316,7 @@ func (s *renewalSearch) addImported(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r, err := s.validity.RenewalOfImported(row)
+		r, err := s.validity.RenewalOfImported(d.id, row)
 		if err != nil {
 			return err
 		}
@@ -304,6 +326,9 @@ func (s *renewalSearch) addImported(ctx context.Context) error {
 }
 
 func (s *renewalSearch) addCertificate(cert *lifecycle.Certificate, serial string, r CertificateRenewal, imported bool) {
+	if r.mayBeLate {
+		s.warnOfHidden(r.doubt)
+	}
 	if !r.Needed {
 		s.warn(r.doubt)
 		return
@@ -318,7 +343,10 @@ func (s *renewalSearch) addCertificate(cert *lifecycle.Certificate, serial strin
 		row.Action = fmt.Sprintf("first renew the %s of issuer %s, because a new certificate would not last longer: %s", ca.Kind, ca.Name, ca.Action)
 	}
 	if s.Now > cert.NotAfter {
-		row.Action += fmt.Sprintf("; if it is no longer needed, wait until %s, or %s", cert.NotAfter.Add(expiredListed), dismissExpired)
+		row.Action += fmt.Sprintf("; if it is no longer needed: chancery cert revoke %s --reason cessationOfOperation", serial)
+		if imported { // another CA may have used the serial number
+			row.Action += " --issuer " + string(cert.Issuer)
+		}
 	}
 	added := s.add(Renewal{Renewal: row, Late: r.Late, Certificate: cert, Deadline: s.validity.Deadline(cert), Imported: imported, WaitsForCA: ca != nil})
 	if added {
@@ -338,9 +366,6 @@ func (s *renewalSearch) caToRenewFirst(cert *lifecycle.Certificate) *report.CAEx
 	}
 	return limit
 }
-
-// dismissExpired is the way to remove an expired certificate from the list, because it cannot be revoked.
-const dismissExpired = "issue a certificate for its names and revoke that"
 
 // FirstName returns the name by which people know a certificate, or "" if it has none.
 func FirstName(c *lifecycle.Certificate) string {

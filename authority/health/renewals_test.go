@@ -30,6 +30,7 @@ type fleet struct {
 	start  time.Time
 	kid    string // of the root fleet, which outlasts every test
 	labels map[lifecycle.Serial]string
+	cache  health.ArchiveCache
 }
 
 const fleetLifetime = 100 * lifecycle.Minute
@@ -39,7 +40,7 @@ func newFleet(t *testing.T) *fleet { return fleetIn(newWorld(t)) }
 func fleetIn(w *world) *fleet {
 	f := &fleet{world: w, labels: map[lifecycle.Serial]string{}}
 	w.status.Endings = func() (health.Endings, error) {
-		found, _, err := health.Cluster{View: w.View(), Now: w.Clock().At()}.Endings(w.t.Context())
+		found, _, err := health.Cluster{View: w.View(), Now: w.Clock().At(), Archive: &f.cache}.Endings(w.t.Context())
 		return found, err
 	}
 	f.start = f.Clock().Now()
@@ -128,7 +129,7 @@ func lasting(d lifecycle.Milliseconds) func(*command.IssueItem) {
 
 func (f *fleet) renewals(q health.RenewalQuery) health.RenewalList {
 	f.t.Helper()
-	list, err := health.Cluster{View: f.View(), Now: f.Clock().At()}.Renewals(f.t.Context(), q)
+	list, err := health.Cluster{View: f.View(), Now: f.Clock().At(), Archive: &f.cache}.Renewals(f.t.Context(), q)
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -358,7 +359,7 @@ func TestExpiredCertificateOfASeries(t *testing.T) {
 		second := f.at(67).issue("a2")
 		f.at(99).want("a2 b1")
 		f.at(168).want("a2!")
-		f.wantStatus("", "certificates_expired")
+		f.wantStatus("certificates_expired", "")
 		if action := f.renewals(health.RenewalQuery{Certificates: true}).Items[0].Action; !strings.HasPrefix(action, "issue a new one") {
 			t.Errorf("the action for an expired certificate is %q", action)
 		}
@@ -378,13 +379,77 @@ func TestExpiredCertificateOfASeries(t *testing.T) {
 		f.at(168 + 78).want("a3!")
 	})
 	t.Run("dismissed", func(t *testing.T) {
-		f, _ := stopped(t)
-		serial := f.issue("o1")
-		f.want("a2! o1")
-		f.pki.Revoke(serial, lifecycle.CessationOfOperation)
+		f, serials := stopped(t)
+		f.pki.Revoke(f.issue("o1"), lifecycle.CessationOfOperation)
+		f.want("a2!")
+		f.pki.Revoke(serials[1], lifecycle.CessationOfOperation)
 		f.want("")
 		f.wantStatus("", "")
 	})
+	t.Run("dismissed after archiving", func(t *testing.T) {
+		f, serials := stopped(t)
+		f.at(2 * 24 * 60).archive(serials...)
+		f.want("a2!")
+		id := lifecycle.UntrackedID{KID: f.kid, Serial: lifecycle.NewRawSerial(serials[1][:])}
+		f.do(&command.RevokeCertificates{Untracked: []command.UntrackedItem{{ID: id, Reason: lifecycle.CessationOfOperation}}})
+		f.want("")
+		f.wantStatus("", "")
+	})
+}
+
+// withAlgorithm gives a certificate a public key whose algorithm is the OID 0.n.
+func withAlgorithm(n byte) func(*command.IssueItem) {
+	return func(it *command.IssueItem) {
+		it.SPKIHash = append([]byte{0x30, 3, 6, 1, n, 4, byte(len(it.SPKIHash))}, it.SPKIHash...)
+	}
+}
+
+func TestSiblingWithAnotherKeyAlgorithm(t *testing.T) {
+	rsa, ecdsa := withAlgorithm(1), withAlgorithm(2)
+	t.Run("only one is renewed", func(t *testing.T) {
+		const lifetime = 8 * lifecycle.Day
+		f := newFleet(t)
+		first := f.issue("a1-rsa", rsa, lasting(lifetime))
+		second := f.at(1).issue("a1-ecdsa", ecdsa, lasting(lifetime))
+		f.want("a1-ecdsa a1-rsa")
+		f.at(6*24*60).issue("a2-ecdsa", ecdsa, lasting(lifetime))
+		f.at(7 * 24 * 60).want("a1-rsa! a2-ecdsa")
+		f.at(10*24*60).archive(first, second)
+		f.want("a1-rsa! a2-ecdsa")
+	})
+	t.Run("a renewal changes the algorithm", func(t *testing.T) {
+		f := newFleet(t)
+		f.issue("a1", rsa)
+		f.at(67).issue("a2", ecdsa)
+		f.want("a2")
+	})
+}
+
+func TestDoubtIsReportedOnceItMayHideALateCertificate(t *testing.T) {
+	const lifetime = 8 * lifecycle.Day
+	f := newFleet(t)
+	f.issue("a1", lasting(lifetime))
+	f.issue("a1-replica", lasting(lifetime+lifecycle.Day))
+	f.at(5*24*60+12*60).wantStatus("", "")
+	f.at(6*24*60+6*60).wantStatus("", "renewals_unknown")
+}
+
+func TestReadErrorDoesNotEndTheAlert(t *testing.T) {
+	f := newFleet(t)
+	unreadableCertificates(f.world)
+	f.wantStatus("renewals_unknown", "")
+}
+
+func TestLateCertificateIsListedWhateverItsDate(t *testing.T) {
+	f := newFleet(t)
+	f.issue("a1", lasting(20*lifecycle.Day))
+	f.issue("b1", lasting(29*lifecycle.Day), named("other.test"))
+	until := f.at(16 * 24 * 60).Clock().At().Add(lifecycle.Day)
+	for allLate, want := range map[bool]int{false: 0, true: 1} {
+		if got := f.renewals(health.RenewalQuery{Certificates: true, Until: until, AllLate: allLate}).Items; len(got) != want {
+			t.Errorf("with AllLate = %t: got %+v, want %d", allLate, got, want)
+		}
+	}
 }
 
 func TestActionPointsToTheCAWhileNoLongerCertificateIsPossible(t *testing.T) {

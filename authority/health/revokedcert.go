@@ -266,8 +266,8 @@ func (c Cluster) revokedLinks() (bySigner map[lifecycle.KeyID][]revokedLink, unr
 func (p *problems) leakedCertificates() {
 	for _, h := range p.StillAccepting().LeakedCertificates() {
 		con := h.Consumer
-		// A notice with a key is visible only to the readers of that key.
-		p.record(Problem{Code: codeLeakedCertificateTrusted, Key: h.Key, Hint: "chancery consumer show " + con.Name,
+		// A finding with a key is visible only to the readers of that key.
+		p.record(Problem{Code: codeLeakedCertificateTrusted, Critical: true, Key: h.Key, Hint: "chancery consumer show " + con.Name,
 			Message: fmt.Sprintf("consumer %s of %s may still accept a compromised certificate of %s on %s", con.Name, con.Owner, h.CA, machineCount(h.Machines))}, con.Name, "")
 	}
 }

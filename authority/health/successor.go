@@ -30,6 +30,8 @@ const (
 		"one that has stopped renewing may be missing: give each machine its own token"
 	doubtExpired doubt = "some certificates that expired in the last 7 days were not read, so one that was not renewed may be missing: " +
 		"chancery cert list --status expired"
+	doubtImportedReplicas doubt = "imported certificates with the same names cannot be told apart, so another of them may be the one that was not replaced: " +
+		"revoke those that are no longer in use, with --reason superseded"
 	doubtImported doubt = "too many imported certificates are due to compare them all, so the later ones count as not replaced: select an earlier date"
 )
 
@@ -46,6 +48,9 @@ type successions struct {
 	archive  *archived
 	serials  map[string][]lifecycle.Serial // by name, oldest first
 	byName   map[string]map[lifecycle.Serial]succession
+
+	importedNames  *importedNames // nil until it is needed
+	importedByName map[string]map[lifecycle.UntrackedID]succession
 }
 
 func (v *Validity) successions() (*successions, error) {
@@ -54,7 +59,8 @@ func (v *Validity) successions() (*successions, error) {
 		if err != nil {
 			return nil, err
 		}
-		v.derived = &successions{validity: v, archive: archive, serials: map[string][]lifecycle.Serial{}, byName: map[string]map[lifecycle.Serial]succession{}}
+		v.derived = &successions{validity: v, archive: archive, serials: map[string][]lifecycle.Serial{}, byName: map[string]map[lifecycle.Serial]succession{},
+			importedByName: map[string]map[lifecycle.UntrackedID]succession{}}
 	}
 	return v.derived, nil
 }
@@ -76,41 +82,89 @@ func takesPartInRenewals(cert *lifecycle.Certificate) bool {
 
 // of compares cert with the certificates that share its rarest name, which every successor has.
 func (s *successions) of(cert *lifecycle.Certificate) (succession, error) {
+	name, err := s.rarestName(cert, nil)
+	if err != nil || name == "" {
+		return succession{}, err
+	}
+	if s.hasTooMany(name, cert) {
+		return succession{doubt: doubtTooMany}, nil
+	}
+	if s.byName[name] == nil {
+		certs, err := s.named(name)
+		if err != nil {
+			return succession{}, err
+		}
+		s.byName[name] = matchSuccessors(s.validity, certs, nil, s.archive).result()
+	}
+	return s.byName[name][cert.Serial], nil
+}
+
+// ofImported is the same for a result of ImportedRow.
+func (s *successions) ofImported(id lifecycle.UntrackedID, row *lifecycle.Certificate) (_ succession, err error) {
+	cluster := s.validity.cluster
+	if s.importedNames == nil {
+		if s.importedNames, err = cmp.Or(cluster.Archive, new(ArchiveCache)).importedNames(cluster.View); err != nil {
+			return succession{}, err
+		}
+	}
+	name, err := s.rarestName(comparedRow(row), s.importedNames.ids)
+	if err != nil || name == "" {
+		return succession{}, err
+	}
+	ids := s.importedNames.ids[name]
+	if len(ids) > maxPerName {
+		return succession{doubt: doubtTooMany}, nil
+	}
+	if s.importedByName[name] == nil {
+		certs, err := s.named(name)
+		if err != nil {
+			return succession{}, err
+		}
+		imported, err := importedMembers(cluster.View, ids)
+		if err != nil {
+			return succession{}, err
+		}
+		s.importedByName[name] = matchSuccessors(s.validity, certs, imported, s.archive).importedResult()
+	}
+	return s.importedByName[name][id], nil
+}
+
+// rarestName returns the name that cert shares with the fewest certificates, including those in imported.
+// It returns "" if no other certificate has all of its names.
+func (s *successions) rarestName(cert *lifecycle.Certificate, imported map[string][]lifecycle.UntrackedID) (string, error) {
 	names := cert.Names()
 	slices.Sort(names)
 	rarest, fewest := "", 0
 	for _, name := range names[:min(len(names), maxNamesCounted)] {
 		count, err := s.count(name)
-		if err != nil {
-			return succession{}, err
-		}
-		if count <= 1 {
-			return succession{}, nil
+		count += len(imported[name])
+		if err != nil || count <= 1 {
+			return "", err
 		}
 		if rarest == "" || count < fewest {
 			rarest, fewest = name, count
 		}
 	}
-	if rarest == "" {
-		return succession{}, nil
+	return rarest, nil
+}
+
+// hasTooMany reports whether named omits certificates of the generation of cert, whose successors would
+// then seem free.
+func (s *successions) hasTooMany(name string, cert *lifecycle.Certificate) bool {
+	serials := s.serials[name]
+	excess := len(serials) - maxPerName
+	return excess > 0 && issuedAt(cert)-lifetime(cert) <= serials[excess-1].At()
+}
+
+// named returns the newest stored and archived certificates with a name that count has seen.
+func (s *successions) named(name string) ([]*lifecycle.Certificate, error) {
+	serials := s.serials[name]
+	certs, err := s.validity.cluster.View.CertificatesOf(serials[max(0, len(serials)-maxPerName):])
+	if err != nil {
+		return nil, err
 	}
-	serials := s.serials[rarest]
-	if excess := len(serials) - maxPerName; excess > 0 {
-		// Without the certificates of its own generation, their successors would seem free.
-		if issuedAt(cert)-lifetime(cert) <= serials[excess-1].At() {
-			return succession{doubt: doubtTooMany}, nil
-		}
-		serials = serials[excess:]
-	}
-	if s.byName[rarest] == nil {
-		certs, err := s.validity.cluster.View.CertificatesOf(serials)
-		if err != nil {
-			return succession{}, err
-		}
-		certs = slices.DeleteFunc(certs, func(cert *lifecycle.Certificate) bool { return cert == nil || !takesPartInRenewals(cert) })
-		s.byName[rarest] = matchSuccessors(s.validity, append(certs, s.archive.named(rarest)...), s.archive.omittedUntil)
-	}
-	return s.byName[rarest][cert.Serial], nil
+	certs = slices.DeleteFunc(certs, func(cert *lifecycle.Certificate) bool { return cert == nil || !takesPartInRenewals(cert) })
+	return append(certs, s.archive.named(name)...), nil
 }
 
 // count returns how many certificates have a name, and stores the serial numbers of those in the state.

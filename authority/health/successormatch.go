@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"sync"
 
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -30,6 +31,9 @@ type member struct {
 	nameSet    string
 	credential lifecycle.Source
 	deadline   *Deadline
+	imported   *state.Imported // nil if the cluster has issued it
+	algorithm  string          // see matcher.readAlgorithms
+	purposes   *purposes       // see matcher.purposesOf
 
 	issued     lifecycle.Instant
 	validUntil lifecycle.Instant // its expiry or revocation
@@ -37,10 +41,15 @@ type member struct {
 
 	predecessor, successor *member
 	doubt                  doubt
+
+	// These are set only for the pairing of imported certificates; see matcher.markSeries.
+	seriesStart      lifecycle.Instant
+	last             *member
+	replacesImported bool // it is the last member of a series that has replaced one
 }
 
 func (m *member) needsSuccessor() bool { return m.successor == nil && m.ReplacedBy == nil }
-func (m *member) isFree() bool         { return m.predecessor == nil && m.Replaces == nil }
+func (m *member) isFree() bool         { return m.predecessor == nil && m.Replaces == nil && m.imported == nil }
 
 // after returns when a fraction of the certificate's lifetime has passed.
 func (m *member) after(numerator, denominator lifecycle.Instant) lifecycle.Instant {
@@ -77,6 +86,9 @@ type evidence struct {
 	accepts func(old, next *member) bool
 	periods []period
 
+	candidate func(next *member) bool // nil = member.isFree
+
+	imported     bool // it applies to imported predecessors, and to no others
 	anyRequester bool // the requester, person and profile may differ
 	weak         bool // several machines can have it in common
 }
@@ -87,45 +99,70 @@ type pool struct {
 	person             lifecycle.PersonID
 	ssh                bool
 	key, nameSet       string
+	algorithm          string
 }
+
+// A likeness is what a successor must share with its predecessor, in addition to the evidence.
+type likeness struct{ names, algorithm bool }
 
 type matcher struct {
-	view         *state.View
-	now          lifecycle.Instant
-	members      []*member // in order of issuance
-	sameNames    bool
-	sameIssuer   bool
-	omittedUntil lifecycle.Instant // see archived
+	validity   *Validity
+	view       *state.View
+	now        lifecycle.Instant
+	members    []*member // in order of issuance
+	sameNames  bool
+	sameIssuer bool
+	archive    *archived
+
+	mixedAlgorithms func() bool // calls readAlgorithms once, if any certificate needs a successor
 }
 
-// matchSuccessors pairs certs. Certificates that expired by omittedUntil may be missing among them.
-func matchSuccessors(v *Validity, certs []*lifecycle.Certificate, omittedUntil lifecycle.Instant) map[lifecycle.Serial]succession {
-	m := &matcher{view: v.cluster.View, now: v.cluster.Now, sameNames: true, sameIssuer: true, omittedUntil: omittedUntil}
-	slices.SortFunc(certs, func(a, b *lifecycle.Certificate) int {
-		return cmp.Or(cmp.Compare(issuedAt(a), issuedAt(b)), cmp.Compare(a.Index, b.Index), bytes.Compare(a.Serial[:], b.Serial[:]))
+// matchSuccessors pairs certs and the results of importedMembers. The archived certificates that were not
+// read may be missing among them.
+func matchSuccessors(v *Validity, certs []*lifecycle.Certificate, imported []*member, archive *archived) *matcher {
+	m := &matcher{validity: v, view: v.cluster.View, now: v.cluster.Now, sameNames: true, sameIssuer: true, archive: archive}
+	m.mixedAlgorithms = sync.OnceValue(m.readAlgorithms)
+	members := slices.Clone(imported)
+	for _, cert := range certs {
+		members = append(members, &member{Certificate: cert})
+	}
+	slices.SortStableFunc(members, func(a, b *member) int {
+		return cmp.Or(cmp.Compare(issuedAt(a.Certificate), issuedAt(b.Certificate)), cmp.Compare(a.Index, b.Index),
+			bytes.Compare(a.Serial[:], b.Serial[:]), cmp.Compare(a.NotAfter, b.NotAfter))
 	})
 	// A certificate appears twice if it was archived between the reads.
-	certs = slices.CompactFunc(certs, func(a, b *lifecycle.Certificate) bool { return a.Serial == b.Serial })
-	for _, cert := range certs {
-		m.add(cert, v.Deadline(cert))
+	members = slices.CompactFunc(members, func(a, b *member) bool { return a.imported == nil && a.Serial == b.Serial })
+	for _, c := range members {
+		m.add(c)
 	}
 	for _, e := range m.strongestFirst() {
 		m.match(e)
 	}
-	return m.result()
+	if len(imported) > 0 {
+		m.markSeries()
+		for _, e := range importedEvidence() {
+			m.match(e)
+		}
+	}
+	return m
 }
 
-func (m *matcher) add(cert *lifecycle.Certificate, deadline *Deadline) {
-	names := cert.Names()
-	slices.Sort(names)
-	c := &member{Certificate: cert, order: len(m.members), names: names, nameSet: strings.Join(names, "\x00"),
-		credential: m.view.SourcesOf(cert)[0].Credential(), deadline: deadline, issued: issuedAt(cert), validUntil: cert.NotAfter}
-	if r := cert.Revocation; r != nil {
+func (m *matcher) add(c *member) {
+	c.order = len(m.members)
+	c.names = slices.Sorted(slices.Values(c.Names()))
+	c.nameSet = strings.Join(c.names, "\x00")
+	if c.imported == nil {
+		c.credential = m.view.SourcesOf(c.Certificate)[0].Credential()
+	}
+	c.deadline = m.validity.Deadline(c.Certificate)
+	c.issued = issuedAt(c.Certificate)
+	c.validUntil = c.NotAfter
+	if r := c.Revocation; r != nil {
 		c.validUntil = min(c.validUntil, r.At)
 	}
 	c.end = c.validUntil
-	if deadline != nil {
-		c.end = min(c.end, deadline.At)
+	if c.deadline != nil {
+		c.end = min(c.end, c.deadline.At)
 	}
 	m.members = append(m.members, c)
 	m.sameNames = m.sameNames && c.nameSet == m.members[0].nameSet
@@ -152,9 +189,6 @@ func (m *matcher) strongestFirst() []evidence {
 		// After a failure of the chain, an admin may issue the replacements.
 		{applies: hasBrokenChain, periods: []period{sinceChainBroke}, anyRequester: true},
 		{applies: func(old *member) bool { return old.deadline != nil && !m.sameIssuer }, accepts: hasMoved, periods: anyTime, anyRequester: true},
-		// An expired certificate cannot be revoked, so this is how to dismiss it.
-		{applies: func(old *member) bool { return m.now > old.NotAfter }, accepts: func(_, next *member) bool { return next.State == lifecycle.CertRevoked },
-			periods: []period{afterwards}, anyRequester: true},
 	}
 }
 
@@ -168,6 +202,11 @@ func isNoKnownReplica(old, next *member) bool {
 }
 
 func hasBrokenChain(old *member) bool { return old.deadline != nil && old.deadline.Cause != CAExpired }
+
+// isRemedy reports whether next was issued after the chain of old broke, which explains an early renewal.
+func isRemedy(old, next *member) bool {
+	return hasBrokenChain(old) && next.issued >= old.deadline.Since
+}
 
 func sinceChainBroke(old *member) (from, to lifecycle.Instant) {
 	return old.deadline.Since, old.validUntil.Add(expiredListed)
@@ -207,7 +246,7 @@ func (m *matcher) followsLostCredential(old, next *member) bool {
 	return next.issued >= old.issued.Add(compose.LoginTTL) && m.lostCredential(next) // two logins
 }
 
-func (e *evidence) poolOf(c *member, exactNames bool) pool {
+func (e *evidence) poolOf(c *member, same likeness) pool {
 	p := pool{ssh: c.SSH()}
 	if !e.anyRequester {
 		p.requester, p.person, p.profile = c.Requester, c.Person, c.Profile
@@ -215,36 +254,46 @@ func (e *evidence) poolOf(c *member, exactNames bool) pool {
 	if e.key != nil {
 		p.key = e.key(c)
 	}
-	if exactNames {
+	if same.names {
 		p.nameSet = c.nameSet
+	}
+	if same.algorithm {
+		p.algorithm = c.algorithm
 	}
 	return p
 }
 
-// match gives the oldest predecessor the earliest successor. It prefers one with exactly the same names.
+// match gives the oldest predecessor the earliest successor. It prefers one with the same key algorithm,
+// and among those one with exactly the same names.
 func (m *matcher) match(e evidence) {
 	var waiting []*member
 	for _, old := range m.members[:max(len(m.members)-1, 0)] {
-		if old.needsSuccessor() && (e.applies == nil || e.applies(old)) {
+		if old.needsSuccessor() && e.imported == (old.imported != nil) && (e.applies == nil || e.applies(old)) {
 			waiting = append(waiting, old)
 		}
 	}
 	if len(waiting) == 0 {
 		return
 	}
-	m.matchInPools(e, waiting, true)
-	if !m.sameNames {
-		m.matchInPools(e, waiting, false)
+	mixedAlgorithms := m.mixedAlgorithms()
+	for _, same := range []likeness{{names: true, algorithm: true}, {algorithm: true}, {names: true}, {}} {
+		if (same.names || !m.sameNames) && (same.algorithm || mixedAlgorithms) {
+			m.matchInPools(e, waiting, same)
+		}
 	}
 }
 
-func (m *matcher) matchInPools(e evidence, waiting []*member, exactNames bool) {
+func (m *matcher) matchInPools(e evidence, waiting []*member, same likeness) {
+	isCandidate := e.candidate
+	if isCandidate == nil {
+		isCandidate = (*member).isFree
+	}
 	pools := map[pool]*candidates{}
 	for _, next := range m.members[1:] {
-		if !next.isFree() {
+		if !isCandidate(next) {
 			continue
 		}
-		p := e.poolOf(next, exactNames)
+		p := e.poolOf(next, same)
 		if pools[p] == nil {
 			pools[p] = &candidates{}
 		}
@@ -255,7 +304,7 @@ func (m *matcher) matchInPools(e evidence, waiting []*member, exactNames bool) {
 			if !old.needsSuccessor() {
 				continue
 			}
-			if in := pools[e.poolOf(old, exactNames)]; in != nil {
+			if in := pools[e.poolOf(old, same)]; in != nil {
 				m.findSuccessor(e, old, in, during)
 			}
 		}
@@ -276,8 +325,13 @@ func (m *matcher) findSuccessor(e evidence, old *member, in *candidates, during 
 			return
 		}
 		if next := in.members[i]; m.canReplace(old, next) && (e.accepts == nil || e.accepts(old, next)) && m.survivesOmissions(e, old, next) {
-			old.successor, next.predecessor = next, old
-			if e.weak && mayBeReplica(old, next) {
+			old.successor = next
+			if e.imported {
+				next.last.replacesImported = true
+			} else {
+				next.predecessor = old
+			}
+			if e.weak && mayBeReplica(old, next) && !isRemedy(old, next) {
 				old.doubt = doubtRepeated
 			}
 			in.remove(i)
@@ -293,17 +347,18 @@ func (m *matcher) canReplace(old, next *member) bool {
 	if inUse := m.now <= old.validUntil; inUse && (hasFailed || next.Revocation != nil) {
 		return false
 	}
-	return !slices.ContainsFunc(old.names, func(name string) bool {
+	lacksName := slices.ContainsFunc(old.names, func(name string) bool {
 		_, covered := slices.BinarySearch(next.names, name)
 		return !covered
 	})
+	return !lacksName && !isSibling(old, next) && m.servesPurposes(old, next)
 }
 
 // survivesOmissions reports whether next can count as a successor although its real predecessor may be
 // among the archived certificates that were not read. A renewal on time does, with a doubt: otherwise a
 // cluster with a large archive would report every healthy client of the Vault API.
 func (m *matcher) survivesOmissions(e evidence, old, next *member) bool {
-	if !e.weak || next.issued > m.omittedUntil {
+	if !e.weak || next.issued > m.archive.omittedUntil {
 		return true
 	}
 	old.doubt = doubtArchive
@@ -311,12 +366,13 @@ func (m *matcher) survivesOmissions(e evidence, old, next *member) bool {
 	return from <= next.issued && next.issued <= to
 }
 
+// result returns the successions of the members. None of them may be imported.
 func (m *matcher) result() map[lifecycle.Serial]succession {
 	sameCredential := evidence{key: func(c *member) string { return string(c.credential) }}
 	keysInUse := map[pool]map[string]bool{}
 	for _, c := range m.members {
 		if c.needsSuccessor() && c.State == lifecycle.CertIssued && m.now <= c.NotAfter.Add(expiredListed) {
-			p := sameCredential.poolOf(c, true)
+			p := sameCredential.poolOf(c, likeness{names: true, algorithm: true})
 			if keysInUse[p] == nil {
 				keysInUse[p] = map[string]bool{}
 			}
@@ -332,7 +388,7 @@ func (m *matcher) result() map[lifecycle.Serial]succession {
 		}
 		if c.successor != nil {
 			s.successor = c.successor.Certificate
-		} else if s.doubt == "" && len(keysInUse[sameCredential.poolOf(c, true)]) > 1 {
+		} else if s.doubt == "" && len(keysInUse[sameCredential.poolOf(c, likeness{names: true, algorithm: true})]) > 1 {
 			s.doubt = doubtReplicas
 		}
 		all[c.Serial] = s

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"crypto/x509"
 	"encoding/binary"
 	"testing"
 
@@ -30,7 +31,7 @@ func TestLargeFleetWithOneNameIsPaired(t *testing.T) {
 		minutes[i] = 67
 	}
 	v, certs := sharedName(t, minutes...)
-	found, unreplaced := matchSuccessors(v, certs, 0), 0
+	found, unreplaced := matchSuccessors(v, certs, nil, new(archived)).result(), 0
 	for _, cert := range certs[:replicas] {
 		if found[cert.Serial].successor == nil {
 			unreplaced++
@@ -44,7 +45,7 @@ func TestLargeFleetWithOneNameIsPaired(t *testing.T) {
 func TestUnreadArchiveAllowsOnlyRenewalsOnTime(t *testing.T) {
 	for minute, replaces := range map[int]bool{30: false, 67: true} {
 		v, certs := sharedName(t, 0, minute)
-		got := matchSuccessors(v, certs, certs[1].IssuedAt)[certs[0].Serial]
+		got := matchSuccessors(v, certs, nil, &archived{omittedUntil: certs[1].IssuedAt}).result()[certs[0].Serial]
 		if (got.successor != nil) != replaces || got.doubt != doubtArchive {
 			t.Errorf("successor after %d minutes: %+v", minute, got)
 		}
@@ -71,7 +72,7 @@ func TestACMEAccountReplacesAtAnyTime(t *testing.T) {
 		v, certs := sharedName(t, 0, 30)
 		certs[0].Account = "first"
 		certs[1].Account = account
-		got := matchSuccessors(v, certs, certs[1].IssuedAt)[certs[0].Serial]
+		got := matchSuccessors(v, certs, nil, &archived{omittedUntil: certs[1].IssuedAt}).result()[certs[0].Serial]
 		if (got.successor != nil) != replaces || got.doubt != "" {
 			t.Errorf("ordered by the %s account: %+v", account, got)
 		}
@@ -93,8 +94,33 @@ func TestACMEClientMovesToAnotherIssuer(t *testing.T) {
 		old.Issuer, old.Account = "old", "first"
 		next.Issuer, next.Account = "new", "second"
 		tc.edit(next)
-		if got := matchSuccessors(v, certs, 0)[old.Serial]; (got.successor != nil) != tc.replaces {
+		if got := matchSuccessors(v, certs, nil, new(archived)).result()[old.Serial]; (got.successor != nil) != tc.replaces {
 			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestSuccessorCoversPurposes(t *testing.T) {
+	type usages = []x509.ExtKeyUsage
+	const server, client, code = x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageCodeSigning
+	for name, tc := range map[string]struct {
+		old, next      usages
+		isServer, want bool
+	}{
+		"same":                            {usages{server}, usages{server}, true, true},
+		"client for a server":             {usages{server}, usages{client}, true, false},
+		"server for a client":             {usages{client}, usages{server}, true, false},
+		"server for a server with both":   {usages{server, client}, usages{server}, true, true},
+		"client for a server with both":   {usages{server, client}, usages{client}, true, false},
+		"client for a person with both":   {usages{server, client}, usages{client}, false, true},
+		"another purpose is lost":         {usages{server, client, code}, usages{server, client}, true, false},
+		"client for an unlimited server":  {nil, usages{client}, true, false},
+		"server for an unlimited server":  {nil, usages{server}, true, true},
+		"unlimited for a limited purpose": {usages{code}, nil, false, true},
+	} {
+		old, next := &purposes{known: tc.old}, &purposes{known: tc.next}
+		if got := next.cover(old, tc.isServer); got != tc.want {
+			t.Errorf("%s: got %t, want %t", name, got, tc.want)
 		}
 	}
 }

@@ -40,7 +40,8 @@ func hasSuccessor(v *state.View, validity *health.Validity, id lifecycle.Untrack
 	if err != nil {
 		return false, err
 	}
-	return validity.ImportedRenewed(row)
+	renewal, err := validity.RenewalOfImported(id, row)
+	return renewal.Replaced, err
 }
 
 // lastImport returns the last entry that imported a certificate.

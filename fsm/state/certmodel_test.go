@@ -440,6 +440,12 @@ func compromiseRank(c *lifecycle.Certificate, reason lifecycle.Reason) int {
 	return 0
 }
 
+// dismissed reports whether a revocation only ends the reports about an expired certificate.
+func dismissed(clock lifecycle.Instant, c *lifecycle.Certificate, reason lifecycle.Reason) bool {
+	routine := reason != lifecycle.CertificateHold && !reason.IsCompromise()
+	return routine && c.ToRenew() && clock <= c.NotAfter.Add(7*lifecycle.Day)
+}
+
 // judged is what becomes of a request to revoke a certificate.
 func judged(moved, known bool, clock lifecycle.Instant, c *lifecycle.Certificate, reason lifecycle.Reason) state.Code {
 	switch {
@@ -447,7 +453,7 @@ func judged(moved, known bool, clock lifecycle.Instant, c *lifecycle.Certificate
 		return state.Conflict
 	case !known:
 		return state.CertificateNotFound
-	case clock > c.NotAfter:
+	case clock > c.NotAfter && !dismissed(clock, c, reason):
 		return state.CertificateExpired
 	case c.State == lifecycle.CertIssued:
 		return ""

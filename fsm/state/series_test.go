@@ -360,3 +360,25 @@ func TestSeriesOfAnySizeIsRevokedAtOnce(t *testing.T) {
 		t.Errorf("the events have %d serial numbers, want %d", logged, renewed+1)
 	}
 }
+
+func TestRevocationDismissesAnExpiredCertificate(t *testing.T) {
+	expired := func(format uint64) *renewals {
+		r := newRenewals(t, format)
+		r.first("old")
+		r.renew("old", "last", keepingKey)
+		r.first("other")
+		r.pass(29 * lifecycle.Day)
+		r.pass(2 * lifecycle.Day)
+		return r
+	}
+	r := expired(command.Format9)
+	r.no(state.CertificateExpired, revokeCert(lifecycle.CessationOfOperation, r.forms["last"].serial))
+
+	r = expired(command.Format10)
+	r.no(state.CertificateExpired, revokeCert(lifecycle.CessationOfOperation, r.forms["old"].serial))
+	r.no(state.CertificateExpired, revokeCert(lifecycle.CertificateHold, r.forms["last"].serial))
+	r.ok(revokeCert(lifecycle.CessationOfOperation, r.forms["last"].serial))
+	r.is(r.forms["last"].serial, lifecycle.CertRevoked, true)
+	r.pass(lifecycle.LateAfterExpiry)
+	r.no(state.CertificateExpired, revokeCert(lifecycle.CessationOfOperation, r.forms["other"].serial))
+}

@@ -205,7 +205,7 @@ func (w *world) pathOf(l *leaf) chain {
 // checkStatus requires that a certificate is good exactly if its delivered chain verifies.
 func (w *world) checkStatus(l *leaf, got verdict) {
 	s := w.statusOf(l)
-	if end, ok := w.endOf(l); ok && s.Status == wire.Good {
+	if end, ok := w.endOf(l); ok && (s.Status == wire.Good || s.Status == wire.Unverifiable) {
 		w.checkDeadline("cert status", l, end, s.Deadline)
 	}
 	text, passed := s.Status, s.Deadline != nil && s.Deadline.Passed

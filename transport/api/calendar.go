@@ -29,11 +29,11 @@ func (c *call) showCalendar() (any, error) {
 		return nil, err
 	}
 	if !until.IsZero() {
-		w, _, err := c.makeCalendar(lifecycle.Instant(until.UnixMilli()))
+		w, _, err := c.makeCalendar(lifecycle.Instant(until.UnixMilli()), false)
 		return w, err
 	}
 	now := c.now()
-	return c.calendarCache().get(c, now, func() (wire.Calendar, int, error) { return c.makeCalendar(now.Add(calendarSpan)) })
+	return c.calendarCache().get(c, now, func() (wire.Calendar, int, error) { return c.makeCalendar(now.Add(calendarSpan), true) })
 }
 
 // scopedCalendar is the cached calendar of one revision of a principal, and so of its roles.
@@ -57,10 +57,10 @@ func (c *call) calendarCache() *cached[wire.Calendar] {
 }
 
 // makeCalendar also returns how many rows it has read. A certificate whose chain fails is filed under that
-// date, which may be in the past. Expired certificates are omitted.
-func (c *call) makeCalendar(until lifecycle.Instant) (w wire.Calendar, rows int, err error) {
+// date, which may be in the past. allLate adds the late certificates that are due after until.
+func (c *call) makeCalendar(until lifecycle.Instant, allLate bool) (w wire.Calendar, rows int, err error) {
 	h := c.localHealth(c.snap.View)
-	due, err := h.Renewals(c.r.Context(), health.RenewalQuery{Until: until, CAs: true, Issuers: c.reads().issuer, Certificates: true})
+	due, err := h.Renewals(c.r.Context(), health.RenewalQuery{Until: until, AllLate: allLate, CAs: true, Issuers: c.reads().issuer, Certificates: true})
 	if err != nil {
 		return w, due.Rows, err
 	}
@@ -72,7 +72,7 @@ func (c *call) makeCalendar(until lifecycle.Instant) (w wire.Calendar, rows int,
 			if !slices.Contains(w.Warnings, warning) {
 				w.Warnings = append(w.Warnings, warning)
 			}
-		} else if h.Now <= r.Certificate.NotAfter && c.reads().certificate(r.Certificate) {
+		} else if c.reads().certificate(r.Certificate) {
 			addToCalendar(&w, r, h.Now)
 		}
 	}

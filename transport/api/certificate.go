@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -326,6 +327,10 @@ func (c *call) listCertificates() (any, error) {
 	if err := ofStatus(&q, c.query.Get(wire.QueryState), c.now()); err != nil {
 		return nil, err
 	}
+	onlyLate := c.query.Get(wire.QueryState) == wire.CertificateLate
+	if onlyLate {
+		q.From = c.firstLateExpiry()
+	}
 	after, err := c.instant(wire.QueryLasts)
 	if err != nil {
 		return nil, err
@@ -333,7 +338,6 @@ func (c *call) listCertificates() (any, error) {
 	if !after.IsZero() {
 		q.From = max(q.From, lifecycle.Instant(after.UnixMilli()))
 	}
-	onlyLate := c.query.Get(wire.QueryState) == wire.CertificateLate
 	if onlyLate && len(c.validity().Failing()) == 0 { // the query knows only each certificate's own dates
 		q.RenewalDue = c.now()
 	}
@@ -361,19 +365,18 @@ func (c *call) listCertificates() (any, error) {
 		list.Warnings = append(list.Warnings, health.Cluster{View: c.snap.View, Now: c.now()}.LostRecordWarnings(q.Issuer)...)
 	}
 	list.Warnings = append(list.Warnings, c.deletedCertificateWarnings(q)...)
-	if onlyLate {
-		list.Warnings = append(list.Warnings, c.expiredLateWarnings()...)
-	}
 	return list, err
 }
 
-// expiredLateWarnings points to the late certificates that the filter omits, because its users renew or
-// revoke what it lists, and an expired certificate allows neither.
-func (c *call) expiredLateWarnings() []string {
-	if found, err := c.endingCertificates(c.r.Context()); err == nil && found.Expired() == 0 {
-		return nil
+// firstLateExpiry bounds the expiry of the late certificates. Searching the archive is slow, so the bound
+// reaches into it only if status has found one there.
+func (c *call) firstLateExpiry() lifecycle.Instant {
+	found, err := c.endingCertificates(c.r.Context())
+	if err != nil {
+		return c.now().Add(-lifecycle.LateAfterExpiry)
 	}
-	return []string{"late certificates that have already expired are not listed: chancery report renewals"}
+	unarchived := c.now().Add(-state.CertificateGrace)
+	return min(cmp.Or(found.FirstExpiry(), unarchived), unarchived)
 }
 
 // certificatesOf returns the certificates with the requested serial numbers, in the requested

@@ -40,8 +40,15 @@ func TestLateCertificates(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	n.ledger.Pass(t, 72*time.Hour)
-	if k := late(); k != 0 || len(ending()) != 0 {
-		t.Errorf("%d that have ended are late", k)
+	if k := late(); k != len(serials) || len(ending()) != 0 {
+		t.Errorf("%d of the %d expired certificates are late", k, len(serials))
+	}
+	admin := n.afresh("admin")
+	if p := n.problems(admin, "certificates_expired"); len(p) != 1 || !strings.Contains(p[0].Message, "(2)") {
+		t.Errorf("status reports %+v", p)
+	}
+	if calendar := get[wire.Calendar](t, n.ask(admin, "GET", wire.PathCalendar, nil)); calendar.Late != len(serials) {
+		t.Errorf("calendar = %+v", calendar)
 	}
 }
 

@@ -254,8 +254,8 @@ func TestRemovedNodeDeadline(t *testing.T) {
 	wantLate := func(status string) {
 		t.Helper()
 		late := get[wire.List[wire.Certificate]](t, c.ask("admin", "GET", wire.PathCertificates+"?state=late&ends_before="+deadline.String(), nil)).Items
-		if len(late) != 1 || late[0].Deadline.At != deadline || late[0].Status != wire.Good || late[0].Deadline.Passed != (status != wire.Good) {
-			t.Errorf("late = %+v, want one whose own status is good, with deadline %s", late, deadline)
+		if len(late) != 1 || late[0].Deadline.At != deadline || (late[0].Status == wire.Unverifiable) != (status != wire.Good) {
+			t.Errorf("late = %+v, want one with deadline %s", late, deadline)
 		}
 		if public, err := publish.CertificateStatus(c.ledger.View(), leaf.Serial(), c.clock.At(), true); err != nil || string(public.Answer) != status || public.Deadline.At != deadline.Instant() ||
 			(public.Revocation != nil) != (status == wire.Revoked) {

@@ -111,7 +111,7 @@ func (c *call) showImported(imported *state.Imported) (any, error) {
 	if err := c.checkReadsCertificate(row); err != nil {
 		return nil, err
 	}
-	renewal, err := c.validity().RenewalOfImported(row)
+	renewal, err := c.validity().RenewalOfImported(imported.ID, row)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (c *call) importedOf(serials []string) (items []wire.Certificate, rest []st
 			if err != nil {
 				return nil, nil, err
 			}
-			renewal, err := c.validity().RenewalOfImported(row)
+			renewal, err := c.validity().RenewalOfImported(imported.ID, row)
 			if err != nil {
 				return nil, nil, err
 			}
@@ -202,13 +202,16 @@ func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQue
 			if !matchesImported(&q, row) || !c.endsWithin(row, endsAfter, endsBefore) {
 				continue
 			}
-			renewal, err := c.validity().RenewalOfImported(row)
+			renewal, err := c.validity().RenewalOfImported(imported.ID, row)
 			if err != nil {
 				return err
 			}
 			omitted := (q.ToRenew && renewal.Replaced) || (onlyLate && !renewal.Late)
 			if !omitted {
 				list.Items = append(list.Items, c.importedCertificate(imported, row, renewal))
+				if warning := renewal.Warning(); warning != "" && !slices.Contains(list.Warnings, warning) {
+					list.Warnings = append(list.Warnings, warning)
+				}
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"crypto/x509"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +26,7 @@ func newExpiringImports(t *testing.T) *importFixture {
 		template.NotBefore, template.NotAfter = f.clock.Now().Add(-10*day), f.clock.Now().Add(left)
 		if serial >= 6 {
 			key = kept
+			template.DNSNames = []string{"host6.test"}
 		}
 		ders = append(ders, f.sign(template, key).Raw)
 	}
@@ -56,6 +58,40 @@ func TestImportedCertificateIsLate(t *testing.T) {
 	if want := []uint64{4, 5}; err != nil || !slices.Equal(counts[f.kid], want) {
 		t.Errorf("the metric counts %v (%v), want %v", counts[f.kid], err, want)
 	}
+}
+
+func TestSeriesReplacesOneImportedCertificate(t *testing.T) {
+	f := newImportFixture(t)
+	imported := func(serial int64, name string, usage x509.ExtKeyUsage) []byte {
+		template := pkitest.Template("", 0)
+		template.SerialNumber.SetInt64(serial)
+		template.DNSNames, template.ExtKeyUsage = []string{name}, []x509.ExtKeyUsage{usage}
+		template.NotBefore, template.NotAfter = f.clock.Now().Add(-240*time.Hour), f.clock.Now().Add(time.Minute)
+		return f.sign(template, pkitest.Key(t)).Raw
+	}
+	f.importAll(imported(2, "db.test", x509.ExtKeyUsageServerAuth), imported(3, "db.test", x509.ExtKeyUsageServerAuth),
+		imported(4, "mail.test", x509.ExtKeyUsageEmailProtection))
+	wantLate := func(want string) {
+		t.Helper()
+		var got []string
+		for _, c := range get[wire.List[wire.Certificate]](t, f.ask("admin", "GET", wire.PathCertificates+"?issuer=old&state=late", nil)).Items {
+			got = append(got, c.Serial)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("the late certificates are %q, want %s", got, want)
+		}
+	}
+	f.pki.Issue(0, "mail.test") // for TLS
+	first := f.pki.Issue(0, "db.test")
+	wantLate("03 04")
+	f.pki.Renew(0, first)
+	wantLate("03 04")
+	f.revokeSerial("03", lifecycle.Superseded) // so 03 was the one that was replaced
+	wantLate("02 04")
+	f.clock.Advance(2 * time.Minute)
+	wantLate("02 04")
+	f.revokeSerial("02", lifecycle.CessationOfOperation)
+	wantLate("04")
 }
 
 func TestCalendarHasImportedCertificates(t *testing.T) {

@@ -30,7 +30,7 @@ func (c *call) listRenewals() (any, error) {
 	q := health.RenewalQuery{Until: instantOf(before), OnlyLate: state == wire.CertificateLate,
 		CAs: true, Issuers: c.reads().issuer, Tokens: c.Service.Tokens(h.View, c.caller), Keys: c.readsKey}
 	if q.Until == 0 && !q.OnlyLate {
-		q.Until = h.Now.Add(calendarSpan)
+		q.Until, q.AllLate = h.Now.Add(calendarSpan), true
 	}
 	due, err := h.Renewals(c.r.Context(), q)
 	if err != nil {
@@ -76,7 +76,7 @@ func withCursors(all []health.Renewal) []pagedRenewal {
 
 // dueCertificates is the part of the report that is costly, and the same for all callers.
 type dueCertificates struct {
-	until    lifecycle.Instant
+	until    lifecycle.Instant // 0 for the default period, which moves with the clock
 	items    []pagedRenewal
 	warnings []string
 }
@@ -86,13 +86,17 @@ func (c *call) dueCertificates(h health.Cluster, q health.RenewalQuery) (dueCert
 	if q.OnlyLate {
 		cache = &c.lateCerts
 	}
-	search := func() (dueCertificates, int, error) {
-		due, err := h.Renewals(c.r.Context(), health.RenewalQuery{Until: q.Until, OnlyLate: q.OnlyLate, Certificates: true})
-		return dueCertificates{q.Until, withCursors(due.Items), due.Warnings}, due.Rows, err
+	until := q.Until
+	if q.AllLate {
+		until = 0
 	}
-	cache.evictIf(func(of dueCertificates) bool { return of.until != q.Until })
+	search := func() (dueCertificates, int, error) {
+		due, err := h.Renewals(c.r.Context(), health.RenewalQuery{Until: q.Until, OnlyLate: q.OnlyLate, AllLate: q.AllLate, Certificates: true})
+		return dueCertificates{until, withCursors(due.Items), due.Warnings}, due.Rows, err
+	}
+	cache.evictIf(func(of dueCertificates) bool { return of.until != until })
 	found, err := cache.get(c, h.Now, search)
-	if err == nil && found.until != q.Until { // a simultaneous request has filled the cache
+	if err == nil && found.until != until { // a simultaneous request has filled the cache
 		found, _, err = search()
 	}
 	return found, err

@@ -2,8 +2,10 @@ package renewalfleet
 
 import (
 	"bytes"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -28,10 +30,11 @@ import (
 )
 
 const (
-	acmeProfile   = "acme"
-	vaultProfile  = "agent"
-	estProfile    = "devices"
-	daemonProfile = "daemon"
+	acmeProfile    = "acme"
+	vaultProfile   = "agent"
+	estProfile     = "devices"
+	daemonProfile  = "daemon"
+	signingProfile = "signing"
 )
 
 // A requestFunc gets a machine's first certificate if old is nil, and otherwise its next one.
@@ -66,7 +69,25 @@ func (h handlerTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 // newCertbot has an account of its own. Like certbot before 4.1, it orders each certificate with a new
 // key, and does not say which one it replaces.
 func (c *cluster) newCertbot() requestFunc {
-	const name = "www.corp.test"
+	return c.orderWith(c.newACMEAccount(), "www.corp.test", c.newECDSAKey)
+}
+
+// newDualCertbot serves one name with an RSA and an ECDSA certificate, which one account orders.
+func (c *cluster) newDualCertbot() (withRSA, withECDSA requestFunc) {
+	const name = "dual.corp.test"
+	account := c.newACMEAccount()
+	return c.orderWith(account, name, c.newRSAKey), c.orderWith(account, name, c.newECDSAKey)
+}
+
+func (c *cluster) newECDSAKey() crypto.Signer { return pkitest.Key(c.t) }
+
+func (c *cluster) newRSAKey() crypto.Signer {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	c.check(err)
+	return key
+}
+
+func (c *cluster) newACMEAccount() *acme.Client {
 	ctx := c.t.Context()
 	request := authority.Request{Caller: authority.Caller{Principal: ledgertest.Admin}, RequestID: newRequestID()}
 	binding, err := c.service.Bind(ctx, request, principal, issuer, lifecycle.Hour, 1)
@@ -79,13 +100,18 @@ func (c *cluster) newCertbot() requestFunc {
 		HTTPClient: &http.Client{Transport: handlerTransport{c.acmeHandler}}}
 	_, err = client.Register(ctx, &acme.Account{ExternalAccountBinding: &acme.ExternalAccountBinding{KID: credential.KeyID, Key: macKey}}, acme.AcceptTOS)
 	c.check(err)
+	return client
+}
 
+func (c *cluster) orderWith(client *acme.Client, name string, newKey func() crypto.Signer) requestFunc {
+	ctx := c.t.Context()
 	return func(*x509.Certificate) *x509.Certificate {
 		// Each run is a new process, which has no nonces yet.
 		run := &acme.Client{Key: client.Key, KID: client.KID, DirectoryURL: client.DirectoryURL, HTTPClient: client.HTTPClient, RetryBackoff: noRetry}
 		order, err := run.AuthorizeOrder(ctx, acme.DomainIDs(name))
 		c.check(err)
-		_, csr := c.newCSR(name)
+		csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{name}}, newKey())
+		c.check(err)
 		chain, _, err := run.CreateOrderCert(ctx, order.FinalizeURL, csr, false)
 		c.check(err)
 		return c.parseCertificate(chain[0])
@@ -158,6 +184,21 @@ func (c *cluster) newRenewalDaemon() requestFunc {
 		var issued wire.IssuedCertificate
 		c.check(json.Unmarshal(c.serve(c.apiHandler, r), &issued))
 		key = next
+		return c.parseCertificate([]byte(issued.PEM))
+	}
+}
+
+// newSigningJob requests a short certificate for a new key each time that it signs code.
+func (c *cluster) newSigningJob() requestFunc {
+	token := c.newToken(principal)
+	return func(*x509.Certificate) *x509.Certificate {
+		_, der := c.newCSR("build.corp.test")
+		csr := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})
+		r := newPost(c, wire.Path(wire.PathIssueCertificate, issuer), wire.IssueCertificate{Profile: signingProfile, CSR: string(csr)})
+		r.Header.Set("Authorization", wire.BearerScheme+token)
+		r.Header.Set(wire.HeaderRequestID, newRequestID())
+		var issued wire.IssuedCertificate
+		c.check(json.Unmarshal(c.serve(c.apiHandler, r), &issued))
 		return c.parseCertificate([]byte(issued.PEM))
 	}
 }

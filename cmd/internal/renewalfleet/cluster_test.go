@@ -163,6 +163,9 @@ func (c *cluster) configure(slackURL string) {
 		terms.Names = []lifecycle.NameRule{{Requester: principal, DNS: []string{"*.corp.test"}}}
 		c.log.Must(c.t, &command.SetProfile{Name: name, Terms: terms})
 	}
+	forCode := c.log.View().Profile(daemonProfile).ProfileTerms
+	forCode.DefaultValidity, forCode.ExtendedUsage = 3*lifecycle.Hour, []string{"codeSigning"}
+	c.log.Must(c.t, &command.SetProfile{Name: signingProfile, Terms: forCode})
 	terms := c.log.View().Issuer(issuer).IssuerTerms
 	terms.ACME = []string{acmeProfile}
 	c.log.Must(c.t, &command.SetIssuer{Issuer: issuer, Terms: terms})
@@ -238,6 +241,26 @@ func (c *cluster) renewalFindings() []wire.Problem {
 	return slices.DeleteFunc(slices.Concat(status.Problems, status.Notices), func(p wire.Problem) bool {
 		return !strings.HasPrefix(p.Code, "certificate")
 	})
+}
+
+// wantLateEverywhere requires that every view has the same late certificates.
+func (c *cluster) wantLateEverywhere(want ...string) {
+	c.t.Helper()
+	if got := c.serials(wire.CertificateLate); !slices.Equal(got, want) {
+		c.t.Errorf("after %s, the late certificates are %q, want %q", c.age(), got, want)
+	}
+	report, calendar := c.lateRenewals(), get[wire.Calendar](c, wire.PathCalendar)
+	if findings := c.renewalFindings(); len(report) != len(want) || calendar.Late != len(want) || len(findings) != len(want) {
+		c.t.Errorf("after %s, the report has %+v, the calendar %d, and status %+v, want %q", c.age(), report, calendar.Late, findings, want)
+	}
+}
+
+func (c *cluster) revoke(serial string) {
+	c.t.Helper()
+	r := newPost(c, wire.Path(wire.PathRevokeCertificate, serial)+"?wait=committed", wire.RevokeCertificate{Reason: lifecycle.CessationOfOperation})
+	r.Header.Set("Authorization", wire.BearerScheme+c.admin)
+	r.Header.Set(wire.HeaderRequestID, newRequestID())
+	c.serve(c.apiHandler, r)
 }
 
 // serials returns the sorted serial numbers of the fleet's certificates in a state.

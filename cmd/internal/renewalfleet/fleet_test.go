@@ -50,7 +50,8 @@ func serialOf(cert *x509.Certificate) string {
 	return serial.String()
 }
 
-// newFleet returns two replicas of each client. Replicas have the same principal and names.
+// newFleet returns two replicas of each client. Replicas have the same principal and names. One more
+// server has a certificate for each of two key algorithms.
 func newFleet(c *cluster) (fleet []*machine) {
 	for _, replica := range []string{"a", "b"} {
 		fleet = append(fleet,
@@ -63,7 +64,11 @@ func newFleet(c *cluster) (fleet []*machine) {
 			&machine{name: "daemon-" + replica, renewAt: 2.0/3 + 0.05, request: c.newRenewalDaemon()},
 		)
 	}
-	return fleet
+	withRSA, withECDSA := c.newDualCertbot()
+	return append(fleet,
+		&machine{name: "dual-rsa", renewAt: 60.5 / 90, request: withRSA},
+		&machine{name: "dual-ecdsa", renewAt: 60.5 / 90, request: withECDSA},
+	)
 }
 
 func TestHealthyFleetGetsNoReminder(t *testing.T) {
@@ -112,6 +117,7 @@ func TestStoppedClientIsReportedInTime(t *testing.T) {
 	for name, wantNotice := range map[string]time.Duration{
 		"certbot-a":     14 * day,
 		"certbot-b":     14 * day,
+		"dual-rsa":      14 * day,
 		"vault-agent-a": 12 * time.Hour,
 		"vault-agent-b": 12 * time.Hour,
 		"est-device-a":  4 * day,
@@ -164,20 +170,30 @@ func stopClient(t *testing.T, slack *slackServer, name string, wantNotice time.D
 			t.Errorf("%s reported it %s before its expiry, want at least %s", view, notice, wantNotice)
 		}
 	}
-	if got := c.serials(wire.CertificateLate); !slices.Equal(got, []string{stopped.serial()}) {
-		t.Errorf("the late certificates are %q, want %s", got, stopped.serial())
-	}
-	if len(c.renewalFindings()) == 0 {
-		t.Error("status is silent just before the certificate expires")
-	}
+	c.wantLateEverywhere(stopped.serial())
 	for time.Since(stopped.cert.NotAfter) < day {
 		c.runDue(fleet)
 	}
-	if len(c.renewalFindings()) == 0 {
-		t.Error("status is silent a day after the certificate has expired")
+	c.wantLateEverywhere(stopped.serial())
+	if !slices.ContainsFunc(get[wire.Status](c, wire.PathStatus).Problems, func(p wire.Problem) bool { return p.Code == "certificates_expired" }) {
+		t.Error("status has no problem a day after the certificate has expired")
 	}
-	late := get[wire.List[wire.Certificate]](c, wire.PathCertificates+"?state="+wire.CertificateLate)
-	if !strings.Contains(strings.Join(late.Warnings, "\n"), "already expired") {
-		t.Errorf("the list of late certificates does not say that it omits the expired one: %+v", late)
-	}
+	c.revoke(stopped.serial())
+	c.pass(step)
+	c.wantLateEverywhere()
+}
+
+// The job's certificates overlap like renewals, but it needs none once it has finished.
+func TestSigningJobIsNeverLate(t *testing.T) {
+	slack := startSlack(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, slack.url)
+		sign := c.newSigningJob()
+		for range 3 {
+			sign(nil)
+			c.pass(step)
+		}
+		c.pass(step)
+		c.wantLateEverywhere()
+	})
 }

@@ -403,6 +403,13 @@ func statusAfter(c *certificate, why reason) status {
 	return revoked
 }
 
+// dismisses reports whether a routine revocation still applies to an expired certificate.
+func (j *judge) dismisses(why reason, c *certificate) bool {
+	routine := why != hold && !why.isCompromise()
+	renewed := slices.ContainsFunc(j.certs, func(next *certificate) bool { return next.predecessor == c })
+	return routine && j.coversSeries && c.status == good && !renewed && j.now().Sub(c.expiresAt) <= 7*24*time.Hour
+}
+
 // checkRefusal checks that a revocation that failed had nothing to do, or could not be done.
 func (j *judge) checkRefusal(r revocation, refusal error) {
 	unknown := func(c *certificate) bool {
@@ -439,7 +446,8 @@ func (j *judge) recordRevocation(r revocation, seen observation) (changed []*cer
 		case next == c.status:
 			continue
 		case j.expired(c):
-			if r.reason != keyCompromise || !slices.Contains(r.selected, c) {
+			takesEffect := r.reason == keyCompromise || j.dismisses(r.reason, c)
+			if !takesEffect || !slices.Contains(r.selected, c) {
 				continue
 			}
 		case must[c] || (may[c] && seen[c] == next):

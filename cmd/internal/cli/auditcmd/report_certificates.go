@@ -22,7 +22,7 @@ func newCmdReportCertificates() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.FutureTime("expires-before", "include certificates that expire before `TIME`").
-				DefaultText("35d").Query(wire.QueryExpires),
+				DefaultText("35d, and all that are late").Query(wire.QueryExpires),
 			cmdutil.Bool("old-keys", "instead list the certificates whose keys were renewed for longer than their profile allows"),
 		},
 		Run: runReportCertificates,

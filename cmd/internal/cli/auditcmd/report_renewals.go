@@ -23,11 +23,11 @@ func newCmdReportRenewals() *cmdutil.Command {
 			It omits what the cluster renews itself, certificates and tokens that have been replaced,
 			and SSH logins. A row is late once its regular renewal has been missed: clients renew the
 			other certificates by themselves. A late certificate stays listed for
-			7 days after it has expired. The report cannot list the client certificates with which
+			7 days after it has expired, unless you revoke it. The report cannot list the client certificates with which
 			principals log in, because the cluster stores only their keys.`,
 		Examples: []string{"chancery report renewals", "chancery report renewals --expires-before 180d -o csv"},
 		Flags: []cmdutil.Flag{
-			cmdutil.FutureTime("expires-before", "include what is due before `TIME`").DefaultText("35d"),
+			cmdutil.FutureTime("expires-before", "include what is due before `TIME`").DefaultText("35d, and all that is late"),
 		},
 		Run: runReportRenewals,
 	}
@@ -38,8 +38,10 @@ func runReportRenewals(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	until = cmp.Or(until, wire.AsTime(time.Now().Add(defaultRenewalSpan)))
-	filters := []client.Option{client.Query(wire.QueryExpires, until.String()), client.Query(wire.QueryState, wire.CertificateCurrent)}
+	filters := []client.Option{client.Query(wire.QueryState, wire.CertificateCurrent)}
+	if until != 0 {
+		filters = append(filters, client.Query(wire.QueryExpires, until.String()))
+	}
 	var l wire.List[wire.DueRenewal]
 	if s.IsText() { // it sorts the rows, so it needs them all
 		l, err = cmdutil.ListAll(s, (*client.Client).Renewals, filters...)
@@ -48,7 +50,7 @@ func runReportRenewals(s *cmdutil.Session) error {
 	}
 	olderNode := wire.CodeOf(err) == wire.Invalid // it does not know the parameter state
 	if olderNode {
-		l, err = renewalsOfOlderNode(s, until)
+		l, err = renewalsOfOlderNode(s, cmp.Or(until, wire.AsTime(time.Now().Add(defaultRenewalSpan))))
 	}
 	switch {
 	case err != nil:

@@ -114,7 +114,7 @@ func newCmdCertList() *cmdutil.Command {
 					"unverifiable": "rejected because of a CA in its chain",
 					"unrevoked":    "good or unverifiable",
 					"current":      "unrevoked and not yet replaced, through any protocol",
-					"late":         "current, and either overdue for renewal or issued by a CA that is revoked or cannot update its CRL",
+					"late":         "not replaced, and overdue for renewal, recently expired, or issued by a CA that is revoked or cannot update its CRL",
 					"revoked":      "revoked permanently",
 					"on_hold":      "revoked temporarily; undo with 'chancery cert release'",
 					"expired":      "past its expiry date",

@@ -12,7 +12,8 @@ import (
 )
 
 // A selection can contain a certificate that has expired or is already revoked. Revoking it still has an
-// effect if its series has valid members, or if it reports the key as compromised.
+// effect if its series has valid members, if it reports the key as compromised, or if it dismisses a
+// certificate that is reported as late.
 
 // filtersReportKeys reports whether the filters also select revoked certificates.
 func filtersReportKeys(s *cmdutil.Session, reason lifecycle.Reason) bool {
@@ -31,7 +32,7 @@ func (b *bulk) addUnreported(c *wire.Certificate) {
 // noteEnded remembers a skipped certificate whose revocation may have such an effect. Only the cluster can tell.
 func (b *bulk) noteEnded(c *wire.Certificate) {
 	hasRenewals := c.Replaces != "" || c.ReplacedBy != ""
-	if b.reason.IsCompromise() || (hasRenewals && b.reason != lifecycle.Superseded) {
+	if b.reason.IsCompromise() || c.Late || (hasRenewals && b.reason != lifecycle.Superseded) {
 		b.ended[c.Issuer] = append(b.ended[c.Issuer], c)
 	}
 }

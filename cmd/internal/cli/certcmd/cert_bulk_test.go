@@ -37,6 +37,10 @@ func newRegistry(n int) *registry {
 
 func (g *registry) serials() []string { return output.SortedKeys(g.rows) }
 
+func inState(row *wire.Certificate, state string) bool {
+	return row.Status == state || (state == wire.CertificateUnrevoked && row.Unrevoked()) || (state == wire.CertificateLate && row.Late)
+}
+
 func (g *registry) handle(w http.ResponseWriter, r *http.Request) {
 	serial, one := strings.CutPrefix(r.URL.Path, wire.PathCertificates+"/")
 	switch {
@@ -88,7 +92,7 @@ func (g *registry) handle(w http.ResponseWriter, r *http.Request) {
 		}
 		for _, s := range g.serials() {
 			row := g.rows[s]
-			if s > q.Get(wire.QueryCursor) && row.Status == q.Get(wire.QueryState) && (q.Get(wire.QueryIssuer) == "" || q.Get(wire.QueryIssuer) == row.Issuer) &&
+			if s > q.Get(wire.QueryCursor) && inState(row, q.Get(wire.QueryState)) && (q.Get(wire.QueryIssuer) == "" || q.Get(wire.QueryIssuer) == row.Issuer) &&
 				(q.Get(wire.QueryProfile) == "" || q.Get(wire.QueryProfile) == row.Profile) {
 				if len(l.Items) == 500 {
 					l.Next = wire.Text(l.Items[499].Serial)

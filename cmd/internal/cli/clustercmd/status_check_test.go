@@ -78,26 +78,3 @@ func TestStatusPrintsFormatRaise(t *testing.T) {
 		}
 	}
 }
-
-func TestStatusHeadlineMentionsUrgentNotices(t *testing.T) {
-	for code, want := range map[string]string{
-		"leaked_certificate_trusted": "! Cluster prod needs attention: a verifier may still accept a compromised certificate.",
-		"certificates_expired":       "! Cluster prod needs attention: expired certificates may still be in use.",
-	} {
-		st := wire.Status{Cluster: "prod", Quorum: wire.Quorum{Voters: 3, Reachable: 3, CanLose: 1},
-			Notices: []wire.Problem{{Code: "consumer_untested"}, {Code: code}}}
-		respond := func(w http.ResponseWriter, _ *http.Request) { clitest.Respond(w, st) }
-		got := clitest.Run(t, respond, "status -o text")
-		beforeOthers, _, _ := strings.Cut(got.Stdout, "[consumer_untested]")
-		if got.Code != 0 || !strings.HasPrefix(got.Stdout, want) || !strings.Contains(beforeOthers, "["+code+"]") {
-			t.Errorf("got %+v, want %q, and %s as the first notice", got, want, code)
-		}
-		if got := clitest.Run(t, respond, "status --check"); got.Code != 0 {
-			t.Errorf("with %s, status --check = %+v", code, got)
-		}
-		st.Problems = []wire.Problem{{Severity: wire.Critical, Code: "disk_full"}}
-		if got := clitest.Run(t, respond, "status -o text"); !strings.Contains(got.Stdout, "has 1 problem. Also, ") {
-			t.Errorf("with a problem and %s: %+v", code, got)
-		}
-	}
-}

@@ -24,25 +24,12 @@ func statusSummary(st *wire.Status, development bool) *output.Summary {
 	if len(st.Problems) == 0 && len(st.Warnings) > 0 {
 		sum.Status, sum.Sentence = output.Info, "Cluster "+st.Cluster+" has no problem that you can see."
 	}
-	urgent, others, clauses := splitNotices(st.Notices)
-	if len(urgent) > 0 {
-		if len(st.Problems) == 0 {
-			sum.Status = output.Warning
-			sum.Sentence = "Cluster " + st.Cluster + " needs attention: " + strings.Join(clauses, ", and ") + "."
-		} else {
-			sum.AddSentence("Also, " + strings.Join(clauses, ", and ") + ".")
-		}
-	}
-	redundancy := redundancySentence(st)
-	if rest, found := strings.CutPrefix(redundancy, "It "); found && len(urgent) > 0 {
-		redundancy = "The cluster " + rest // "It" would refer to the verifier
-	}
-	sum.AddSentence(redundancy)
+	sum.AddSentence(redundancySentence(st))
 	if sentence := regionSentence(st); sentence != "" {
 		sum.AddSentence(sentence)
 	}
 	addProblems(sum, st.Problems, func(p wire.Problem) string { return p.Group })
-	addProblems(sum, slices.Concat(urgent, others), func(p wire.Problem) string { return p.Code })
+	addProblems(sum, st.Notices, func(p wire.Problem) string { return p.Code })
 	for _, f := range st.OpenFences {
 		sum.Warn("Not every node has confirmed a change: " + fenceText(&f))
 	}
@@ -61,31 +48,6 @@ func statusSummary(st *wire.Status, development bool) *output.Summary {
 		sum.Warn(optionalSignaturesWarning)
 	}
 	return sum
-}
-
-// headlineNotices are the notices that the first sentence mentions, the most urgent first. They do not
-// change the exit code, but a person must not read "healthy" and stop there.
-var headlineNotices = []struct{ code, clause string }{
-	{"leaked_certificate_trusted", "a verifier may still accept a compromised certificate"},
-	{"certificates_expired", "expired certificates may still be in use"},
-}
-
-// splitNotices separates the headlineNotices from the others, and returns their clauses.
-func splitNotices(notices []wire.Problem) (urgent, others []wire.Problem, clauses []string) {
-	others = slices.Clone(notices)
-	for _, h := range headlineNotices {
-		matches := func(p wire.Problem) bool { return p.Code == h.code }
-		if slices.ContainsFunc(notices, matches) {
-			clauses = append(clauses, h.clause)
-		}
-		for _, p := range notices {
-			if matches(p) {
-				urgent = append(urgent, p)
-			}
-		}
-		others = slices.DeleteFunc(others, matches)
-	}
-	return urgent, others, clauses
 }
 
 const optionalSignaturesWarning = "signed changes are optional, so one compromised voter can grant access: chancery cluster set signed_changes=required --plan"
