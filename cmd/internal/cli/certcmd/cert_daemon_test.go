@@ -100,6 +100,31 @@ func TestRenewsInTime(t *testing.T) {
 	}
 }
 
+func TestDaemonSurvivesUneditableRootOut(t *testing.T) {
+	u := newUpkeep(t, time.Hour, 2.0/3)
+	errRoot := rootOutError("cannot edit root.p7b")
+	u.load = loadX509(func() (*x509.Certificate, error) { return u.cert, nil },
+		func(_ context.Context, _ *x509.Certificate, id string) (*wire.IssuedCertificate, error) {
+			u.cert, u.ids = u.issue(), append(u.ids, id)
+			return &wire.IssuedCertificate{NotAfter: wire.AsTime(u.cert.NotAfter)}, errRoot
+		})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	u.sleep = func(_ context.Context, d time.Duration) {
+		u.at = u.at.Add(d)
+		if len(u.ids) >= 3 && !u.stale {
+			stop()
+		}
+	}
+	err := u.issueAndRun(ctx, func(id string) error {
+		u.ids = append(u.ids, id)
+		return errRoot
+	})
+	if err != nil || u.reloads != 3 || !slices.Equal(u.ids, []string{"1", "2", "3"}) {
+		t.Errorf("got %v after %d reloads, with the request IDs %v", err, u.reloads, u.ids)
+	}
+}
+
 // TestRenewsWhatIsShort: the five minutes by which a certificate is back-dated are not
 // part of its life.
 func TestRenewsWhatIsShort(t *testing.T) {

@@ -54,10 +54,15 @@ func replaceKeptKey(s *cmdutil.Session, out *outputFile, file string) (csr []byt
 // issueAndRun calls issue until the cluster has answered, and then keeps the certificate renewed.
 // Like run, it returns nil when ctx ends.
 func (r *renewer) issueAndRun(ctx context.Context, issue func(requestID string) error) error {
-	done, err := r.retryWhileUnavailable(ctx, issue)
-	if isRootOutError(err) {
-		r.logRootOutError(err)
-	} else if !done {
+	done, err := r.retryWhileUnavailable(ctx, func(requestID string) error {
+		err := issue(requestID)
+		if isRootOutError(err) {
+			r.logRootOutError(err)
+			return nil
+		}
+		return err
+	})
+	if !done {
 		return err
 	}
 	return r.run(ctx)
