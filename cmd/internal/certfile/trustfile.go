@@ -40,7 +40,7 @@ func UpdateTrustFile(data []byte, format fileformat.Format, c RootChange) ([]byt
 	}
 	certs, err := userinput.Certificates("the file", data)
 	if err == nil && (len(c.missingFrom(certs)) > 0 || slices.ContainsFunc(certs, c.Revoked)) {
-		err = fmt.Errorf("a %s file cannot be edited", format)
+		err = fmt.Errorf("its format is %s", format)
 	}
 	return data, err
 }

@@ -121,7 +121,7 @@ func issueCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	ttl, err := orderTTL(s, format)
+	ttl, err := orderTTL(s)
 	if err != nil {
 		return err
 	}
@@ -335,7 +335,7 @@ func signCSR(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	ttl, err := orderTTL(s, format)
+	ttl, err := orderTTL(s)
 	if err != nil {
 		return err
 	}
@@ -355,9 +355,9 @@ func refusePlan(s *cmdutil.Session, shortForm bool) error {
 		"run the command without --plan, or see which names a profile permits: chancery profile show PROFILE")
 }
 
-// orderTTL also checks --out, whose format is given, so that a certificate is not issued and then lost.
-func orderTTL(s *cmdutil.Session, format fileformat.Format) (lifecycle.Milliseconds, error) {
-	if root := s.String("root-out"); root != "" && format != fileformat.PEM && cmdutil.SamePath(root, s.String("out")) {
+// orderTTL also checks --out, so that a certificate is not issued and then lost.
+func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
+	if root := s.String("root-out"); fileName(root) != "" && cmdutil.SamePath(root, s.String("out")) {
 		return 0, cmdutil.Usagef("--out and --root-out name the same file")
 	}
 	if err := s.ProtectKeys(s.String("out")); err != nil {

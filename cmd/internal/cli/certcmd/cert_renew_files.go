@@ -56,7 +56,7 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 		return f, cmdutil.Usagef("chancery cert renew requires --key-file FILE, unless the certificate is in a PKCS#12 file")
 	}
 	root := s.String("root-out")
-	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) || (cmdutil.SamePath(root, out) && !fileformat.NameAllows(out, fileformat.PEM)) {
+	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) || (fileName(root) != "" && cmdutil.SamePath(root, out)) {
 		return f, cmdutil.Usagef("--root-out names the certificate's file: choose another one")
 	}
 	if cmdutil.SameFile(root, keyFile) {

@@ -62,7 +62,7 @@ type replacement struct {
 
 // planReplacement finds by a dry run how size bytes can be written to a file.
 func planReplacement(name string, size int) (replacement, error) {
-	r := replacement{path: followLinks(name)}
+	r := replacement{path: followLinks(missingTarget(name))}
 	old, err := os.Stat(r.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -116,6 +116,22 @@ func followLinks(name string) string {
 		return target
 	}
 	return name
+}
+
+// missingTarget returns the file that a dangling link refers to, and any other name unchanged.
+func missingTarget(name string) string {
+	if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) { // also for a loop of links
+		return name
+	}
+	target, err := os.Readlink(name)
+	if err != nil {
+		return name
+	}
+	if !filepath.IsAbs(target) {
+		dir, _ := filepath.Split(name) // filepath.Join would resolve ".." without regard to links
+		target = dir + target
+	}
+	return missingTarget(target)
 }
 
 // overwrite writes a file in place. It extends the file first, so that a full disk is noticed while
