@@ -55,6 +55,10 @@ func (c *call) lacksVerifiers(kind command.Kind, stored *state.Operation) bool {
 		return false
 	}
 	revoked, known := descriptions[kind].revokes(t, v)
+	// Verifiers have nothing to drop after the revocation of an unpublished version, or of one copy of a shared key.
+	if v.HasConsumers() && !slices.ContainsFunc(revoked, func(r state.Revoked) bool { return len(r.KIDs) > 0 }) {
+		return false
+	}
 	_, required, _ := revoked.Machines(v)
 	return known && !required
 }
