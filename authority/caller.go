@@ -21,7 +21,7 @@ type Credential struct {
 	CertSPKI string // hex SHA-256 of a client certificate's SPKI; TLS has proven the key
 	Token    string // the bearer token as sent
 	Remote   string // network address, for the audit record
-	Looks    bool   // the request only reads what the console shows, so a session of the console is enough
+	Looks    bool   // the request only reads what the console shows, or signs out, so a session of the console is enough
 
 	// Principal selects one of the principals that a person's ID token matches. Any other credential
 	// must belong to it. "" = the credential's only principal.
@@ -45,8 +45,9 @@ type Caller struct {
 	Claims    lifecycle.TokenClaims // of an identity provider's token; nil for other credentials
 	Source    lifecycle.Source      // the credential, as recorded in what the caller creates
 
-	parent  sessionParent
-	binding *Binding // with which an ACME client registers an account
+	isSession bool // TokenID is a session of the console
+	parent    sessionParent
+	binding   *Binding // with which an ACME client registers an account
 
 	earliestIssue lifecycle.Instant // of an identity provider's token
 }
@@ -199,6 +200,7 @@ func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error)
 		return Caller{}, fmt.Errorf("%w: token %s is recorded as a console session, but is not one", ErrUnauthenticated, t.ID)
 	}
 	if session {
+		caller.isSession = true
 		caller.Person, caller.PersonSub = t.Owner().Person, t.Owner().PersonSub
 		var err error
 		if caller.parent, err = parseSessionParent(c.Token, t); err != nil || caller.ParentRevoked(v) {

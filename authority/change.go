@@ -36,6 +36,7 @@ type Request struct {
 	OffersSignature bool             // the caller wants to sign even if the cluster does not require it
 
 	emergency bool // see of
+	signsOut  bool // a console session revokes itself, which needs no role
 }
 
 // of returns r as a request of the route, so that the route's access.Row.Emergency applies. An
@@ -149,6 +150,9 @@ func (s *Service) decide(ctx context.Context, v *state.View, req Request, verb a
 func (s *Service) decideAhead(ctx context.Context, v *state.View, req Request, verb access.Verb, key lifecycle.KeyID) (p *lifecycle.Principal, synced func(context.Context) error, err error) {
 	p = v.Principal(req.Caller.Principal)
 	d := access.Decide(p, verb, key)
+	if req.signsOut && p != nil {
+		d = access.Decision{Allowed: true}
+	}
 	if d.Allowed && req.Caller.TokenID != "" {
 		if t := v.Token(req.Caller.TokenID); t == nil || t.RevokedAt != 0 {
 			d = access.Decision{Why: "the token was revoked"}

@@ -128,7 +128,14 @@ func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, 
 }
 
 // RevokeToken revokes a token. Everybody may revoke their own, and a team lead those of the team.
+// A console session may revoke only itself, and may do so after its principal has lost every role.
 func (s *Service) RevokeToken(ctx context.Context, req Request, id string) (Result, error) {
+	if req.Caller.isSession {
+		if id != req.Caller.TokenID {
+			return Result{}, &Denied{Why: "a session of the console can revoke only itself"}
+		}
+		req.signsOut = true
+	}
 	verb := access.TokenEdit
 	if v := s.View(); v.Token(id) != nil && answersFor(v, req.Caller.Owner(), v.Token(id).Owner()) {
 		verb = access.TokenSelf

@@ -17,6 +17,17 @@ type sessionParent struct {
 	admission lifecycle.Admission
 }
 
+// SessionID returns the token ID within the secret of a console session, or "" for any other text. It
+// does not authenticate the secret.
+func SessionID(secret string) string {
+	rest, isSession := strings.CutPrefix(secret, SessionPrefix)
+	id, _, _ := strings.Cut(rest, "_")
+	if !isSession {
+		return ""
+	}
+	return id
+}
+
 // sessionSuffix encodes the caller's credential as the parent of a new session.
 func sessionSuffix(c Caller) string {
 	return fmt.Sprintf("~%s~%d~%s", c.TokenID, c.Admission.Index, c.Admission.IDP)

@@ -33,6 +33,15 @@ func (f *tenantFixture) consoleMatrix(t *testing.T) matrix {
 		fromJSON[empty](t, f.post(t, credential{}, "/console/session", body))
 		return f.post(t, credential{}, "/console/session", body)
 	}
+	// signOut opens a session on the caller's behalf, signs it out, and then reads with it.
+	signOut := func(t *testing.T, c callerSet) response {
+		browser := credential{cookie: fromJSON[wire.Login](t, f.post(t, f.credential(c), wire.PathSession, `{}`)).Token}
+		if out := fromJSON[wire.ConsoleSignOut](t, f.post(t, browser, "/console/session", `{}`)); !out.Ended {
+			t.Error("the session has not ended")
+		}
+		r, _ := f.roundTrip(t, browser, http.MethodGet, f.apiURL(wire.PathWhoAmI), "")
+		return r
+	}
 	signedIn := expect{allowed: asOwner | asOtherTenant | noRole}
 	return matrix{entryPoints: console.Patterns(), rejections: expect{unauthenticated: allTenants}, rows: append([]matrixRow{
 		{"GET /console", allTenants, expect{allowed: allTenants}, page("/console")},
@@ -43,5 +52,6 @@ func (f *tenantFixture) consoleMatrix(t *testing.T) matrix {
 		{"POST /console/session: API token", allTenants, nil, present("/console/session", apiToken)},
 		{"POST /console/session: cross-site", allTenants, expect{denied: allTenants}, present("/console/session", session, "Sec-Fetch-Site", "cross-site")},
 		{"POST /console/session: used code", asOwner, expect{"login_failed": asOwner}, reuseCode},
+		{"POST /console/session: signed out", asOwner, expect{unauthenticated: asOwner}, signOut},
 	}, f.consoleSSORows(t)...)}
 }

@@ -77,6 +77,12 @@ func (f *tenantFixture) consoleSSORows(t *testing.T) []matrixRow {
 		_, session := redeem(t, c, logIn(t, c, nil))
 		return f.post(t, credential{token: session}, wire.PathSession, `{}`)
 	}
+	readAfterSignOut := func(t *testing.T, c callerSet) response {
+		_, session := redeem(t, c, logIn(t, c, nil))
+		fromJSON[wire.ConsoleSignOut](t, f.post(t, credential{cookie: session}, wire.PathConsoleSession, `{}`))
+		r, _ := f.roundTrip(t, credential{cookie: session}, http.MethodGet, f.apiURL(wire.PathWhoAmI), "")
+		return r
+	}
 	twoGroups := map[string]any{"groups": []string{"eng", "pki"}}
 	const one = asAnonymous
 	failed, rejected := expect{"login_failed": one}, expect{unauthenticated: one}
@@ -101,5 +107,6 @@ func (f *tenantFixture) consoleSSORows(t *testing.T) []matrixRow {
 		{"POST /console/sso: another's principal", one | asOwner, expect{unauthenticated: one | asOwner}, finish(nil, as("alice"))},
 		{"POST /console/sso: the session reads", one, expect{allowed: one}, readWithSession},
 		{"POST /console/sso: the session cannot renew", one, expect{denied: one}, changeWithSession},
+		{"POST /console/sso: signed out", one, rejected, readAfterSignOut},
 	}
 }

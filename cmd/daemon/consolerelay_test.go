@@ -30,15 +30,19 @@ func (p *consolePeer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
+// anySession accepts every secret as a session.
+type anySession struct{ console.Sessions }
+
+func (anySession) Session(context.Context, string, string, uint64) (time.Time, error) {
+	return time.Now().Add(time.Hour), nil
+}
+
 func TestConsoleRelay(t *testing.T) {
 	l := ledgertest.New(t)
 	ids := ledgertest.GenesisIn(t, l, command.MaxFormat, "n1", "node2")
 	creator := new(consolePeer)
 	newRelay := func(id lifecycle.NodeID) http.Handler {
-		session := func(context.Context, string, string, uint64) (time.Time, error) {
-			return time.Now().Add(time.Hour), nil
-		}
-		return &consoleRelay{local: console.New(session, time.Now), self: id, view: l.View, peers: creator}
+		return &consoleRelay{local: console.New(anySession{}, time.Now), self: id, view: l.View, peers: creator}
 	}
 	other := newRelay(ids[0])
 	creator.Handler = newRelay(ids[1])

@@ -39,9 +39,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	peers := newRelayTransport(d.relayTLS(), d.memberDialer(relayConnectTimeout))
 	var pages http.Handler
 	if d.config.Console {
-		pages = console.NewWithSSO(func(ctx context.Context, remote, token string, index uint64) (time.Time, error) {
-			return d.api.Session(ctx, remote, token, index)
-		}, consoleSSO{d}, time.Now)
+		pages = console.NewWithSSO(consoleSessions{d}, consoleSSO{d}, time.Now)
 		pages = &consoleRelay{local: pages, self: d.node.NodeID(), view: d.node.View, peers: peers}
 	}
 	d.traffic.Store(&trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers, impaired: d.impaired})

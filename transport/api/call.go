@@ -181,7 +181,7 @@ func (c *call) releaseSlot() {
 
 // credential returns what the request presents as its identity, without authenticating it.
 func (c *call) credential() (cred authority.Credential, err error) {
-	cred = authority.Credential{Remote: c.r.RemoteAddr, Looks: c.route.console, Verifier: c.Service.Verifier()}
+	cred = authority.Credential{Remote: c.r.RemoteAddr, Looks: c.route.console || c.route.signOut, Verifier: c.Service.Verifier()}
 	if cred.Token, err = bearer(c.r); err != nil {
 		return cred, err
 	}
@@ -189,7 +189,7 @@ func (c *call) credential() (cred authority.Credential, err error) {
 		return cred, err
 	}
 	cred.VaultLogin = cred.Principal != "" && c.isVaultLogin()
-	if cred.Token == "" && cred.Looks {
+	if cred.Token == "" && c.route.console {
 		cred.Token = c.sessionCookie()
 	}
 	if cred.Token == "" {

@@ -1,10 +1,7 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"strings"
 
@@ -38,36 +35,13 @@ func (a *API) ConsoleProvider(r *http.Request, name string) (provider wire.Login
 // obtained for it. It calls the API's own route, so that the token is checked, audited and
 // forwarded to the leader like any other.
 func (a *API) OpenSession(r *http.Request, idToken, principal string) (login wire.Login, err error) {
-	req, err := http.NewRequestWithContext(r.Context(), http.MethodPost, wire.PathSession, strings.NewReader("{}"))
-	if err != nil {
-		return login, err
-	}
-	req.RemoteAddr = r.RemoteAddr
-	req.Header.Set("Content-Type", wire.TypeJSON)
-	req.Header.Set("Authorization", wire.BearerScheme+idToken)
+	header := http.Header{"Authorization": {wire.BearerScheme + idToken}}
 	if principal != "" {
 		if err := lifecycle.CheckPrincipalName(principal); err != nil {
 			return login, wire.Errorf(wire.Invalid, "%v", err)
 		}
-		req.Header.Set(wire.HeaderPrincipal, principal)
+		header.Set(wire.HeaderPrincipal, principal)
 	}
-	response := &bufferedResponse{header: http.Header{}}
-	a.handler.ServeHTTP(response, req)
-	if response.status != http.StatusOK {
-		return login, wire.ReadError(response.status, &response.Buffer)
-	}
-	if err := json.Unmarshal(response.Bytes(), &login); err != nil {
-		return login, fmt.Errorf("decode the session: %w", err)
-	}
-	return login, nil
+	err = a.postFor(r, wire.PathSession, header, &login)
+	return login, err
 }
-
-// bufferedResponse is an http.ResponseWriter in memory.
-type bufferedResponse struct {
-	bytes.Buffer
-	header http.Header
-	status int
-}
-
-func (b *bufferedResponse) Header() http.Header    { return b.header }
-func (b *bufferedResponse) WriteHeader(status int) { b.status = status }

@@ -56,7 +56,7 @@ func init() {
 			} else if t != nil {
 				p.say("token %s of %s would be revoked", t.ID, t.Principal)
 			}
-		})))
+		})).forSignOut())
 	declare(posting("login.challenge", wire.PathChallenge, "Ask for a text to sign", (*call).challenge).ofKind(entry, wire.MaxLoginBytes).answers(of[wire.Challenge]()))
 	declare(posting("login", wire.PathLogin, "Trade a signed challenge for a token", (*call).login).ofKind(entry, wire.MaxLoginBytes).answers(of[wire.Login]()))
 	declare(reading[wire.WhoAmI]("auth.whoami", wire.PathWhoAmI, "Who the caller is taken for", (*call).whoAmI).forConsole())

@@ -49,6 +49,7 @@ type route struct {
 
 	upgrades bool // a success is 101 Switching Protocols
 	console  bool // accepts a session of the console
+	signOut  bool // accepts a session of the console as a bearer token, so that it can revoke itself
 
 	admit admitFunc // nil = requests with a credential do not queue
 
@@ -146,8 +147,11 @@ func (r *route) ofKindOpen() *route { r.kind = open; return r }
 // anonymous reports whether the handler runs without a credential.
 func (r *route) anonymous() bool { return r.kind == open || r.kind == entry || r.kind == probe }
 
-// forConsole lets the console's sessions use a route. They can use no others, and only read.
+// forConsole lets the console's sessions use a route. It has no effect on a route that does more than read.
 func (r *route) forConsole() *route { r.console = r.kind == read && r.method == "GET"; return r }
+
+// forSignOut marks the only other route that sessions can use. The service lets a session revoke only itself.
+func (r *route) forSignOut() *route { r.signOut = true; return r }
 
 // scoped leaves the check of the caller's rights to the handler, because the right is for one
 // key or for the caller's own objects.

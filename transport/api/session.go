@@ -1,8 +1,12 @@
 package api
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -80,3 +84,60 @@ func (a *API) Session(ctx context.Context, remote, token string, index uint64) (
 	}
 	return time.UnixMilli(int64(snap.Token(caller.TokenID).ExpiresAt)), nil
 }
+
+// signOutWait is how long a sign-out waits for the other nodes. A node that is down must not delay it.
+const signOutWait = 2 * time.Second
+
+// EndSession revokes the console session with this secret, for the sender of r. The credential that opened
+// the session stays valid. It also succeeds if the leader no longer accepts the session.
+func (a *API) EndSession(r *http.Request, token string) error {
+	id := authority.SessionID(token)
+	if id == "" {
+		return nil // the API accepts no other cookie
+	}
+	query := url.Values{wire.QueryWait: {string(authority.Fenced)}, wire.QueryWithin: {signOutWait.String()}}
+	var op wire.Operation
+	err := a.postFor(r, wire.Path(wire.PathRevokeToken, id)+"?"+query.Encode(), http.Header{"Authorization": {wire.BearerScheme + token}}, &op)
+	if wire.CodeOf(err) == wire.Unauthenticated {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	// The fence does not wait for every node, and this one has served the session.
+	ctx, cancel := context.WithTimeout(r.Context(), sessionWait)
+	defer cancel()
+	_, err = a.reader.Read(ctx, ledger.Freshness{Level: ledger.Stale, MinIndex: op.Position.Index})
+	return err
+}
+
+// postFor calls one of the API's own routes with an empty object, for the sender of r, and decodes the
+// response into out.
+func (a *API) postFor(r *http.Request, path string, header http.Header, out any) error {
+	req, err := http.NewRequestWithContext(r.Context(), http.MethodPost, path, strings.NewReader("{}"))
+	if err != nil {
+		return err
+	}
+	req.RemoteAddr = r.RemoteAddr
+	req.Header = header
+	req.Header.Set("Content-Type", wire.TypeJSON)
+	response := &bufferedResponse{header: http.Header{}}
+	a.handler.ServeHTTP(response, req)
+	if response.status != http.StatusOK && response.status != http.StatusAccepted {
+		return wire.ReadError(response.status, &response.Buffer)
+	}
+	if err := json.Unmarshal(response.Bytes(), out); err != nil {
+		return fmt.Errorf("decode the response of %s: %w", req.URL.Path, err)
+	}
+	return nil
+}
+
+// bufferedResponse is an http.ResponseWriter in memory.
+type bufferedResponse struct {
+	bytes.Buffer
+	header http.Header
+	status int
+}
+
+func (b *bufferedResponse) Header() http.Header    { return b.header }
+func (b *bufferedResponse) WriteHeader(status int) { b.status = status }

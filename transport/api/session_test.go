@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -62,6 +63,47 @@ func TestConsoleRoutes(t *testing.T) {
 		if r.console != slices.Contains(want, r.name) {
 			t.Errorf("route %s accepts console sessions = %v", r.name, r.console)
 		}
+		if r.signOut != (r.name == "token.revoke") {
+			t.Errorf("route %s accepts console sessions for a change = %v", r.name, r.signOut)
+		}
+	}
+}
+
+func TestEndSessionRevokesOnlyTheSession(t *testing.T) {
+	n := start(t)
+	open := func(as, name string) wire.Login {
+		in := get[wire.Login](t, n.ask(as, "POST", wire.PathSession, struct{}{}))
+		secrets[name] = in.Token
+		t.Cleanup(func() { delete(secrets, name) })
+		return in
+	}
+	end := func(token string) {
+		t.Helper()
+		if err := n.api.EndSession(httptest.NewRequest("POST", wire.PathConsoleSession, nil), token); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first, second := open("admin", "first"), open("admin", "second")
+	for _, id := range []string{second.TokenID, "token-admin", "nosuch"} {
+		_ = refused(t, n.ask("first", "POST", wire.Path(wire.PathRevokeToken, id), struct{}{}), wire.Denied)
+	}
+	cookie := wire.ConsoleCookie(n.server.Listener.Addr().String()) + "=" + first.Token
+	_ = refused(t, n.ask("", "POST", wire.Path(wire.PathRevokeToken, first.TokenID), struct{}{}, "Cookie", cookie), wire.Unauthenticated)
+
+	end(first.Token)
+	end(first.Token)      // a retry
+	end(secrets["admin"]) // not a session
+	_ = refused(t, n.ask("first", "GET", wire.PathWhoAmI, nil), wire.Unauthenticated)
+	for _, as := range []string{"second", "admin"} {
+		get[wire.WhoAmI](t, n.ask(as, "GET", wire.PathWhoAmI, nil))
+	}
+
+	// The session would otherwise get the roles that its principal is granted later.
+	demoted := open("auditor", "demoted")
+	n.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "auditor", Kind: lifecycle.Service}})
+	end(demoted.Token)
+	if n.ledger.View().Token(demoted.TokenID).RevokedAt == 0 {
+		t.Error("the session of a principal without roles is still valid")
 	}
 }
 

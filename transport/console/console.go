@@ -58,18 +58,23 @@ func hashOf(b []byte) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// Session says until when a session of the console lasts; see api.Session.
-type Session func(ctx context.Context, remote, token string, index uint64) (time.Time, error)
+// Sessions checks and ends the sessions of the console; see api.API.
+type Sessions interface {
+	// Session returns when a session expires.
+	Session(ctx context.Context, remote, token string, index uint64) (time.Time, error)
+	// EndSession revokes a session. After a nil error, the node no longer accepts it.
+	EndSession(r *http.Request, token string) error
+}
 
 // New makes the handler of everything under wire.PathConsole, without single sign-on.
-func New(session Session, clock func() time.Time) http.Handler {
-	return NewWithSSO(session, nil, clock)
+func New(sessions Sessions, clock func() time.Time) http.Handler {
+	return NewWithSSO(sessions, nil, clock)
 }
 
 // NewWithSSO is like New, and also lets people sign in through sso, unless that is nil.
-func NewWithSSO(session Session, sso SSO, clock func() time.Time) http.Handler {
+func NewWithSSO(sessions Sessions, sso SSO, clock func() time.Time) http.Handler {
 	mux := http.NewServeMux()
-	for pattern, h := range routes(file(document()), &door{session: session, sso: sso, clock: clock, open: map[string]entry{}}) {
+	for pattern, h := range routes(file(document()), &door{sessions: sessions, sso: sso, clock: clock, open: map[string]entry{}}) {
 		mux.Handle(pattern, h)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,15 +17,28 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// start serves the console to a session whose secret is "good".
-func start(clock func() time.Time) http.Handler {
-	return New(func(_ context.Context, _, token string, _ uint64) (time.Time, error) {
-		if token != "good" {
-			return time.Time{}, wire.Errorf(wire.Unauthenticated, "no")
-		}
-		return clock().Add(time.Hour), nil
-	}, clock)
+// fakeSessions has one session, whose secret is "good".
+type fakeSessions struct {
+	clock  func() time.Time
+	endErr error
+	ended  []string
 }
+
+func (f *fakeSessions) Session(_ context.Context, _, token string, _ uint64) (time.Time, error) {
+	if token != "good" {
+		return time.Time{}, wire.Errorf(wire.Unauthenticated, "no")
+	}
+	return f.clock().Add(time.Hour), nil
+}
+
+func (f *fakeSessions) EndSession(_ *http.Request, token string) error {
+	if f.endErr == nil {
+		f.ended = append(f.ended, token)
+	}
+	return f.endErr
+}
+
+func start(clock func() time.Time) http.Handler { return New(&fakeSessions{clock: clock}, clock) }
 
 func send(h http.Handler, method, path, body string, headers ...string) *httptest.ResponseRecorder {
 	r, w := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
@@ -72,8 +86,29 @@ func TestCode(t *testing.T) {
 	if w := send(h, "POST", wire.PathConsoleCode, `{}`); w.Code != http.StatusUnauthorized {
 		t.Errorf("a code for nobody: %d", w.Code)
 	}
-	if w := send(h, "POST", wire.PathConsoleSession, `{}`); !strings.Contains(w.Header().Get("Set-Cookie"), "Max-Age=0") {
-		t.Errorf("signing out leaves %v", w.Header())
+}
+
+func TestSignOut(t *testing.T) {
+	const cookie = "__Host-chancery=good"
+	for name, c := range map[string]struct {
+		headers []string
+		endErr  error
+		status  int
+		ended   bool
+	}{
+		"signed in":         {[]string{"Cookie", cookie}, nil, http.StatusOK, true},
+		"without a cookie":  {nil, nil, http.StatusOK, false},
+		"without a leader":  {[]string{"Cookie", cookie}, wire.Errorf(wire.NotLeader, "no leader"), http.StatusServiceUnavailable, false},
+		"from another site": {[]string{"Cookie", cookie, "Sec-Fetch-Site", "cross-site"}, nil, http.StatusForbidden, false},
+	} {
+		sessions := &fakeSessions{clock: time.Now, endErr: c.endErr}
+		w := send(New(sessions, time.Now), "POST", wire.PathConsoleSession, `{}`, c.headers...)
+		if w.Code != c.status || strings.Contains(w.Body.String(), `"ended":true`) != c.ended || slices.Contains(sessions.ended, "good") != c.ended {
+			t.Errorf("%s: got %d %s, and ended %v", name, w.Code, w.Body, sessions.ended)
+		}
+		if removed := strings.Contains(w.Header().Get("Set-Cookie"), "Max-Age=0"); removed != (c.status == http.StatusOK) {
+			t.Errorf("%s: the cookie is %q", name, w.Header().Get("Set-Cookie"))
+		}
 	}
 }
 

@@ -19,9 +19,9 @@ const (
 // door lets browsers in: it trades a session for a code, and either for a cookie. Codes
 // live on this node only, which is the one that the link leads to.
 type door struct {
-	session Session
-	sso     SSO // nil = none
-	clock   func() time.Time
+	sessions Sessions
+	sso      SSO // nil = none
+	clock    func() time.Time
 
 	mu   sync.Mutex
 	open map[string]entry
@@ -56,7 +56,7 @@ func (d *door) code(w http.ResponseWriter, r *http.Request) {
 	answer(w, wire.ConsoleCode{Code: code})
 }
 
-// enter gives the browser its cookie. Without a code and a token it takes the cookie away.
+// enter gives the browser its cookie. Without a code and a token it signs the browser out.
 func (d *door) enter(w http.ResponseWriter, r *http.Request) {
 	if err := checkOrigin(r); err != nil {
 		transport.WriteError(w, transport.Failure(err))
@@ -67,17 +67,36 @@ func (d *door) enter(w http.ResponseWriter, r *http.Request) {
 		transport.WriteError(w, transport.Failure(err))
 		return
 	}
+	if in.Token == "" {
+		d.signOut(w, r)
+		return
+	}
 	d.setCookie(w, r, in.Token, ends)
+	answer(w, struct{}{})
 }
 
-// setCookie responds with the cookie for a session. An empty token removes the cookie.
+// signOut ends the session in the request's cookie. If that fails, the browser retains the cookie, which
+// it needs to retry.
+func (d *door) signOut(w http.ResponseWriter, r *http.Request) {
+	var out wire.ConsoleSignOut
+	if cookie, err := r.Cookie(wire.ConsoleCookie(r.Host)); err == nil {
+		if err := d.sessions.EndSession(r, cookie.Value); err != nil {
+			transport.WriteError(w, transport.Failure(err))
+			return
+		}
+		out.Ended = true
+	}
+	d.setCookie(w, r, "", time.Time{})
+	answer(w, out)
+}
+
+// setCookie sets the cookie for a session. An empty token removes the cookie.
 func (d *door) setCookie(w http.ResponseWriter, r *http.Request, token string, ends time.Time) {
 	cookie := http.Cookie{Name: wire.ConsoleCookie(r.Host), Value: token, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode, MaxAge: -1}
 	if token != "" {
 		cookie.MaxAge = max(1, int(ends.Sub(d.clock()).Seconds()))
 	}
 	http.SetCookie(w, &cookie)
-	answer(w, struct{}{})
 }
 
 var sameOrigin = http.NewCrossOriginProtection()
@@ -105,7 +124,7 @@ func (d *door) known(r *http.Request) (in wire.ConsoleSession, ends time.Time, e
 	if in.Token == "" && r.URL.Path == wire.PathConsoleSession {
 		return in, ends, nil
 	}
-	ends, err = d.session(r.Context(), r.RemoteAddr, in.Token, in.Index)
+	ends, err = d.sessions.Session(r.Context(), r.RemoteAddr, in.Token, in.Index)
 	return in, ends, err
 }
 

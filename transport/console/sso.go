@@ -42,12 +42,13 @@ func (d *door) finishSSO(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	// The leader created the session, so this node may have to wait for it.
-	ends, err := d.session(r.Context(), r.RemoteAddr, login.Token, login.Position.Index)
+	ends, err := d.sessions.Session(r.Context(), r.RemoteAddr, login.Token, login.Position.Index)
 	if err != nil {
 		transport.WriteError(w, transport.Failure(err))
 		return
 	}
 	d.setCookie(w, r, login.Token, ends)
+	answer(w, struct{}{})
 }
 
 func (d *door) readSSO(r *http.Request, in any) error {

@@ -26,6 +26,11 @@ type ConsoleSession struct {
 	Index uint64 `json:"index,omitempty"` // log entry that created the session; the node may not have applied it yet
 }
 
+// ConsoleSignOut is the response to an empty ConsoleSession, which ends the session in the request's cookie.
+type ConsoleSignOut struct {
+	Ended bool `json:"ended"` // false if the request had no cookie, so that the session may still be valid
+}
+
 // ConsoleCode replaces the secret of a session once, within a minute.
 type ConsoleCode struct {
 	Code string `json:"code"`
