@@ -124,6 +124,42 @@ func NormalForms(name string) (forms []string) {
 	return forms
 }
 
+// SearchForms is NormalForms for a search pattern. In a pattern such as *bücher*, it also converts a label
+// beside the outer wildcards. Punycode has no substrings, so those forms match only the whole label.
+func SearchForms(pattern string) []string {
+	forms := NormalForms(pattern)
+	labels := strings.Split(strings.Trim(pattern, "*"), ".")
+	converted := make([]bool, len(labels))
+	for i, label := range labels {
+		if ascii, err := hostToASCII(label); err == nil && ascii != strings.ToLower(label) {
+			labels[i] = ascii
+			converted[i] = true
+		}
+	}
+	if !slices.Contains(converted, true) {
+		return forms
+	}
+	prefixes, suffixes := []string{""}, []string{""}
+	if strings.HasPrefix(pattern, "*") {
+		prefixes = []string{"*"}
+		if converted[0] {
+			prefixes = []string{"", "*.", "*@"}
+		}
+	}
+	if strings.HasSuffix(pattern, "*") {
+		suffixes = []string{"*"}
+		if converted[len(labels)-1] {
+			suffixes = []string{"", ".*"}
+		}
+	}
+	for _, prefix := range prefixes {
+		for _, suffix := range suffixes {
+			forms = appendNew(forms, prefix+strings.Join(labels, ".")+suffix)
+		}
+	}
+	return forms
+}
+
 // SameName reports whether a and b are spellings of one name.
 func SameName(a, b string) bool {
 	spellings := append(NormalForms(a), a)

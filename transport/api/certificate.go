@@ -299,7 +299,7 @@ func (c *call) listCertificates() (any, error) {
 	}
 	q := state.CertQuery{Name: c.query.Get(wire.QueryName), Requester: c.query.Get(wire.QueryActor), Issuer: lifecycle.KeyID(c.query.Get(wire.QueryIssuer)),
 		Profile: c.query.Get(wire.QueryProfile), Cursor: c.query.Get(wire.QueryCursor), Limit: min(limit, state.MaxCertPage), Archived: true}
-	q.OtherNames = pki.NormalForms(q.Name)
+	q.OtherNames = pki.SearchForms(q.Name)
 	hidMatch := false
 	if !c.reads().allCAs {
 		q.Visible = func(cert *lifecycle.Certificate) bool {

@@ -61,5 +61,9 @@ func TestSpellingThatIssuesAlsoSelects(t *testing.T) {
 	selects("d*.corp.test.", "DB.corp.test.")
 	selects("*.bücher.test", "www.Bücher.test")
 	selects("*@bücher.test", "Carol@Bücher.test")
+	selects("*bücher*", "Carol@Bücher.test", "www.Bücher.test")
+	selects("*w.Bücher.t*", "www.Bücher.test")
+	selects("www.bücher.*", "www.Bücher.test")
+	selects("*büche*")
 	selects("*.")
 }
