@@ -62,7 +62,7 @@ func (c *call) searchLog() (any, error) {
 			if tooNew := until != 0 && e.leaf.At >= until; tooNew || !want(e.leaf) {
 				continue
 			}
-			items = append(items, wire.NumberedEvent{Number: end, Event: transport.Event(c.snap.View, e.leaf)})
+			items = append(items, wire.NumberedEvent{Number: end, Event: transport.Event(c.snap.View, e.leaf), Consumers: c.testedConsumers(e.leaf)})
 			size += e.size
 			if len(items) == limit || size >= maxPageLeafBytes {
 				return listOf(c, items, cursorBefore(end)), nil
@@ -70,6 +70,25 @@ func (c *call) searchLog() (any, error) {
 		}
 	}
 	return listOf(c, items, cursorBefore(end)), nil
+}
+
+// testedConsumers returns the readable consumers of an event's test certificates, which the event does not record.
+func (c *call) testedConsumers(l *state.Leaf) []string {
+	if !strings.HasPrefix(l.Kind, "testcert.") {
+		return nil
+	}
+	certs, err := c.snap.CertificatesOf(l.Serials)
+	if err != nil {
+		return nil // the event is complete without them
+	}
+	var names []string
+	for _, cert := range certs {
+		if cert != nil && c.reads().consumersOf(cert.Issuer) {
+			names = append(names, cert.Requester)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 type sizedEvent struct {

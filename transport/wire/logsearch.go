@@ -18,4 +18,8 @@ const (
 type NumberedEvent struct {
 	Number uint64 `json:"number"`
 	Event  Event  `json:"event"`
+
+	// Consumers has the consumers whose test certificates a "testcert" event is about. It omits those whose
+	// certificates have since been archived or deleted.
+	Consumers []string `json:"consumers,omitempty"`
 }
