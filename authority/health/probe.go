@@ -161,6 +161,9 @@ func hasFault(p *lifecycle.ProbeResult) bool {
 	return p.Failed() || len(p.RefusedKeys)+len(p.Withdrawn) > 0
 }
 
+// EndpointFails reports whether EndpointText describes a fault.
+func EndpointFails(e lifecycle.ProbedEndpoint) bool { return e.IsRemoved() || hasFault(&e.Result) }
+
 // EndpointText describes the result of probing one endpoint.
 func EndpointText(e lifecycle.ProbedEndpoint) string {
 	isRepeated := func(s lifecycle.ProbedSample) bool { return s.MissingSince == 0 }

@@ -64,7 +64,8 @@ type Acceptance struct {
 	cluster       Cluster
 	checked       map[lifecycle.KeyID]bool
 	worst         map[machineID]Trust
-	overdueBefore func() uint64 // see firstIndexInGrace
+	trusted       map[string][]reportedTrust // by consumer
+	overdueBefore func() uint64              // see firstIndexInGrace
 	revokedLinks  func() (map[lifecycle.KeyID][]revokedLink, error)
 
 	// These are the inputs of Uncounted.
@@ -84,7 +85,7 @@ type machineID struct {
 // certificates. It folds state.View.Verifiers, which answers it for one revocation, and is never less
 // alarming than that, except that it ignores expired certificates.
 func (c Cluster) StillAccepting() *Acceptance {
-	return &Acceptance{cluster: c, worst: map[machineID]Trust{},
+	return &Acceptance{cluster: c, worst: map[machineID]Trust{}, trusted: map[string][]reportedTrust{},
 		overdueBefore: sync.OnceValue(func() uint64 { return firstIndexInGrace(c.View, c.Now) }),
 		revokedLinks:  sync.OnceValues(c.revokedLinks)}
 }
@@ -229,13 +230,17 @@ func (a *Acceptance) check(key lifecycle.KeyID) {
 	a.checked[key] = true
 	view := a.cluster.View
 	for _, r := range view.KeyRevocations(key) {
-		a.record(r.Revoked, "a revoked key of "+a.nameOf(key))
+		machines := a.record(r.Revoked, "a revoked key of "+a.nameOf(key))
+		a.noteTrusted(TrustedRevocation{Key: key}, machines)
 		if view.Issuer(key) != nil {
 			a.revokedCAs = append(a.revokedCAs, r.Revoked)
 		}
 	}
 	for _, r := range a.certificateRevocations(key) {
-		a.record(r, "a revoked certificate of "+a.nameOf(key))
+		machines := a.record(r, "a revoked certificate of "+a.nameOf(key))
+		if slices.ContainsFunc(machines, func(m state.Verifier) bool { return m.State == lifecycle.VerifierTrusts }) {
+			a.noteTrustedCertificates(key, r.KIDs[0])
+		}
 	}
 	for _, ver := range view.Versions(key) {
 		for _, i := range view.PublicKeys(ver) {
@@ -246,8 +251,8 @@ func (a *Acceptance) check(key lifecycle.KeyID) {
 	}
 }
 
-// record adds the machines that a revocation concerns.
-func (a *Acceptance) record(r state.Revoked, subject string) {
+// record adds the machines that a revocation concerns, and returns them.
+func (a *Acceptance) record(r state.Revoked, subject string) []state.Verifier {
 	a.hasRevocations = true
 	hidden := a.isHidden(r.Key)
 	machines, untestable := a.machines(r)
@@ -273,6 +278,7 @@ func (a *Acceptance) record(r state.Revoked, subject string) {
 		}
 		a.add(m, found)
 	}
+	return machines
 }
 
 // machines returns the state of each machine, including the effect of certificates that a probe cannot test.

@@ -183,6 +183,7 @@ func (c *call) listConsumers() (any, error) {
 		}
 	}
 	out.Warnings = slices.Concat(l.Warnings, c.unregisteredWarnings(), accepting.Uncounted(rows))
+	out.NothingRevoked = len(all) == 0 && !c.readsRevocation(accepting)
 	return out, nil
 }
 
@@ -242,6 +243,7 @@ func (c *call) consumerView(con *lifecycle.Consumer, accepting *health.Acceptanc
 		w.LastSeenAt = max(w.LastSeenAt, ck.LastSeenAt)
 	}
 	addTrust(&w, accepting.Consumer(con, digests))
+	w.StillTrusts = c.trustedRevocations(accepting.StillTrusted(con))
 	return w, nil
 }
 

@@ -9,7 +9,7 @@ import (
 
 func probedEndpoints(r lifecycle.VerifierReport) (out []wire.ProbedEndpoint) {
 	for _, e := range r.Endpoints {
-		out = append(out, wire.ProbedEndpoint{Target: e.Target, Result: health.EndpointText(e), Removed: e.IsRemoved()})
+		out = append(out, wire.ProbedEndpoint{Target: e.Target, Result: health.EndpointText(e), Removed: e.IsRemoved(), Failing: health.EndpointFails(e)})
 	}
 	return out
 }

@@ -118,6 +118,10 @@ type ConsumerView struct {
 	TrustDetail      string     `json:"trust_detail,omitempty"` // the cause, in one sentence
 	TrustingMachines int        `json:"trusting_machines"`      // how many machines accept something that is revoked
 
+	// StillTrusts has the revoked keys that its machines accept, and a few such certificates of each CA. It
+	// omits those that the caller may not read, so it can be empty although Trust is TrustRevoked.
+	StillTrusts []TrustedRevocation `json:"still_trusts,omitempty"`
+
 	Warnings []string `json:"warnings,omitempty"` // show only: what Trust does not cover
 
 	TestIdentity    *TestIdentity    `json:"test_identity,omitempty"`
@@ -215,6 +219,17 @@ type ConsumerList struct {
 	Position *Position        `json:"position,omitempty"`
 	AsOf     Time             `json:"as_of,omitzero"`
 	Warnings []string         `json:"warnings,omitempty"` // which verifiers are not counted
+
+	// NothingRevoked is set if the list is empty, and no key that the caller may read has a revoked version
+	// or an unexpired revoked certificate. No unregistered verifier can then accept one.
+	NothingRevoked bool `json:"nothing_revoked,omitempty"`
+}
+
+// TrustedRevocation is a revoked key or certificate that a consumer's machine still accepts.
+type TrustedRevocation struct {
+	Key    string `json:"key"`              // the revoked key, or the CA of the certificate
+	Serial string `json:"serial,omitempty"` // omitted for a key
+	Name   string `json:"name,omitempty"`   // of the certificate, if the cluster has its record
 }
 
 // ShadowConsumer is an unregistered client that fetches a key's trust set.

@@ -119,6 +119,7 @@ type ProbedEndpoint struct {
 	Target  string `json:"target"`
 	Result  string `json:"result"`
 	Removed bool   `json:"removed,omitempty"` // it is no longer probed, but accepted something that is revoked
+	Failing bool   `json:"failing,omitempty"` // Result is a fault of the endpoint, or the probe was inconclusive
 }
 
 // VerifierCounts is the number of machines in each state.
