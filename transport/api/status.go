@@ -105,7 +105,7 @@ func (c *call) statusInput(ctx context.Context, mayRead func(lifecycle.KeyID) bo
 }
 
 func nodeStatus(n *lifecycle.Node, h NodeHealth, heard bool, leader lifecycle.NodeID) wire.NodeStatus {
-	w := wire.NodeStatus{Node: n.Name, ID: string(n.ID), Status: n.Status, Roles: nodeRoleNames(n), State: h.State, Version: n.Version,
+	w := wire.NodeStatus{Node: n.Name, ID: string(n.ID), Status: n.Status, Roles: nodeRoleNames(n), APIAddr: n.Addrs.API, State: h.State, Version: n.Version,
 		AppliedIndex: h.AppliedIndex, StalenessMS: ms(h.Staleness), ClockOffsetMS: ms(h.ClockOffset), CertExpiresAt: wire.AsTime(h.CertExpiresAt), DiskFullInMS: ms(h.DiskFullIn),
 		Lease:    wire.Lease{Usable: h.Signs(), ExpiresInMS: ms(h.LeaseExpires), Why: wire.Text(h.LeaseWhy)},
 		Keystore: wire.Keystore{Driver: n.Driver, OK: h.Keystore.OK, Orphans: h.Orphans, Missing: h.Missing, Why: wire.Text(h.Keystore.Why)}}

@@ -92,6 +92,7 @@ type NodeStatus struct {
 	ID            string               `json:"id"`
 	Status        lifecycle.NodeStatus `json:"status"`
 	Roles         []string             `json:"roles"`
+	APIAddr       string               `json:"api_addr,omitempty"` // host and port; older nodes omit it
 	State         string               `json:"state"` // leader, follower, candidate, unreachable
 	Version       string               `json:"version"`
 	AppliedIndex  uint64               `json:"applied_index"`
