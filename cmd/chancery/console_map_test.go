@@ -32,18 +32,21 @@ func TestConsoleTrustMap(t *testing.T) {
 	}
 	env = append(env, "PATH="+filepath.Dir(shell(t, env, `echo "$DEV"`))+":"+os.Getenv("PATH"), "OWNER="+owner, "VERIFIER="+verifier, "MACHINE="+machine)
 	run := func(script string) string { return shell(t, env, "cd '%s'\n%s", work, script) }
+	signIn(t, b, env)
+	b.shows("overview", "Nothing is wrong.", "Nothing is revoked")
 	run(estateScript)
 	kid := run(`jq -r '.keys[0].kid' mirror.out`)
 	serial := run(`openssl x509 -in old.data.pem -noout -serial`)
 
-	signIn(t, b, env)
+	b.reload(b.run(`return location.href`))
+	b.wait("the overview", `document.querySelector('nav a')`)
 	for _, width := range []int{390, 1280} {
 		b.width(width)
 		b.shows("map", "corp-root 7 certificates", "logins 1 certificate", "mirror trusts revoked", "envoy unknown", "postgres trusts revoked", verifier+" loaded, not tested")
 		b.shows("map?owner="+url.QueryEscape(owner), "2 keys", "releases")
 		b.shows("map/corp-root", "Valid certificates 7 ", "CAs and keys below 4 ", "Consumers 4 ", "cert-manager", owner)
 		b.shows("issuers/corp-root", "web-ca", owner, "Download root certificates")
-		b.shows("overview", "Something revoked is still accepted.", "2 of 5 consumers", "mirror on 1 machine", "Nothing is late")
+		b.shows("overview", "Something revoked is still accepted.", "2 of 5 consumers", "mirror on 1 machine", "Nothing is late", "Key releases has leaked", "revoked certificate old.data.test")
 		b.shows("revocations", "postgres on 1 machine")
 		b.shows("certificates/"+strings.ToLower(strings.TrimPrefix(serial, "serial=")), "Who still accepts it? postgres", machine+" ")
 		b.shows("keys", "artifact, ES256", "leaked, still trusted", "1 consumer trusts revoked")
@@ -76,13 +79,17 @@ func TestConsoleTrustMap(t *testing.T) {
 		b.picture("map/corp-root", "../../docs/images/console-map.png")
 	}
 
+	b.checkCertificateStatuses(run)
+	b.checkConsumerEvents(run)
+
 	b.visit("map/web-ca")
 	run(`chancery key revoke web-ca --reason keyCompromise`)
 	b.wait("the revocation on the open map", `document.querySelector('.map path.red')`)
 	b.shows("map/corp-root", "Valid certificates 4 ", verifier+" trusts revoked")
 
-	b.run(`signOut(); return ''`)
-	b.wait("the form", `document.getElementById('token')`)
+	b.checkRevokedCA(run)
+
+	b.signOut(env)
 	b.signInWith(func() string { return run("cat pat.token") }, `me`)
 	b.checkTeamLead(kid)
 	b.checkLargeMap()
@@ -139,6 +146,61 @@ func (b *browser) checkCertificatePages() {
 	b.shows(link("Previous"), "Page 2", want[3])
 }
 
+// checkCertificateStatuses issues certificates of mesh-ca, and revokes them at the end.
+func (b *browser) checkCertificateStatuses(run func(string) string) {
+	b.t.Helper()
+	run(`chancery cert issue --issuer mesh-ca --dns brief.test --ttl 1m --out brief.pem --key-out brief.key`)
+	serial := run(`chancery cert issue --issuer mesh-ca --dns bücher.test --out idn.pem --key-out idn.key >/dev/null
+		openssl x509 -in idn.pem -noout -serial | cut -d= -f2 | tr A-F a-f`)
+	b.shows("certificates/"+serial, "Status good", "Valid until 2")
+	b.shows("certificates?q="+url.QueryEscape(" bücher "), "1 current certificate", "xn--bcher-kva.test")
+	b.shows("certificates?q="+serial, "1 current certificate")
+	b.shows("certificates?issuer=web-ca&q="+serial, "0 current certificates", "Matches outside this selection")
+	b.shows("certificates?f=revoked&q="+serial, "0 revoked certificates")
+
+	b.visit("certificates?f=hold")
+	run(`chancery cert revoke idn.pem --reason certificateHold`)
+	b.wait("the certificate on hold", `document.querySelector('h1').textContent === '1 certificate on hold'`)
+	for _, page := range []string{"certificates?q=bcher", "search?q=bcher", "certificates/" + serial} {
+		b.shows(page, "xn--bcher-kva.test", "on hold")
+	}
+	run(`chancery cert revoke idn.pem --reason superseded`)
+
+	// No event announces that a certificate has become late, or has expired.
+	b.visit("certificates?f=late")
+	b.wait("the late certificate", `document.querySelector('main tbody')?.textContent.includes('brief.test')`)
+	b.wait("the lapsed certificate", `document.querySelector('main tbody')?.textContent.includes('brief.testexpired')`)
+	b.visit("certificates")
+	b.wait("its count", `document.querySelector('h1').textContent.startsWith('1 certificate is late')`)
+	b.wait("its count in the menu", `document.querySelector('nav a[href="#/certificates"]').textContent.endsWith('1 late')`)
+	b.shows("certificates", "Expired without a renewal")
+	b.shows("overview", "1 late renewal", "brief.test")
+	run(`chancery cert revoke brief.pem --reason cessationOfOperation`)
+}
+
+// checkConsumerEvents leaves a waiver that checkTeamLead must not see.
+func (b *browser) checkConsumerEvents(run func(string) string) {
+	b.t.Helper()
+	run(`chancery consumer waive mirror --key releases --version 2 --gate activate --comment 'INC-77 of another team'`)
+	b.shows("log?f=all", "mirror was waived for releases")
+	got := b.run(`return h('p', {}, said({ kind: 'testcert.revoked', key: 'dev', data: { serials: ['a', 'b'] } }, ['nginx'])).textContent`)
+	if want := "2 test certificates of dev for nginx revoked routinely"; got != want {
+		b.t.Errorf("an event about test certificates reads %q, want %q", got, want)
+	}
+}
+
+// checkRevokedCA reads a certificate of web-ca, which is revoked as compromised.
+func (b *browser) checkRevokedCA(run func(string) string) {
+	b.t.Helper()
+	serial := run(`openssl x509 -in www.web.pem -noout -serial | cut -d= -f2 | tr A-F a-f`)
+	status := run(`chancery cert status www.web.pem -o json | jq -r .status`)
+	if text := b.shows("certificates/"+serial, "Status "+status, "Its CA web-ca was revoked", "Who still accepts it?"); strings.Contains(text, "cert renew") {
+		b.t.Errorf("the page suggests a renewal that would fail:\n%s", text)
+	}
+	b.shows("certificates?f=good&issuer=web-ca", "0 good certificates")
+	b.shows("search?q=www.web", "www.web.test certificate, "+status)
+}
+
 func (b *browser) checkTeamLead(hiddenKID string) {
 	b.t.Helper()
 	for page, want := range map[string]string{
@@ -146,7 +208,7 @@ func (b *browser) checkTeamLead(hiddenKID string) {
 		"principals": "pay-api", "principals/pay-api": "pay-receipts", "log?f=all": "pay-receipts was created", "search?q=" + hiddenKID: "Nothing found",
 	} {
 		text := b.shows(page, want, "Your roles may hide")
-		for _, hidden := range []string{"releases", "logins", "cert-manager", "db-operator", "data-ca", "postgres", "www.web.test"} {
+		for _, hidden := range []string{"releases", "logins", "cert-manager", "db-operator", "data-ca", "postgres", "www.web.test", "mirror", "INC-77"} {
 			if strings.Contains(text, hidden) {
 				b.t.Errorf("%s shows %s to another team's lead:\n%s", page, hidden, text)
 			}

@@ -113,6 +113,8 @@ func TestConsole(t *testing.T) {
 		t.Errorf("rows of a group = %q", got)
 	}
 	b.typing()
+	b.checkInvalidInput()
+	b.checkControls()
 	b.otherClock()
 	b.follow(env, dir)
 	if *pictures {
@@ -126,6 +128,7 @@ func TestConsole(t *testing.T) {
 	}
 	b.alone(env, dir)
 	b.end(env)
+	b.checkSignOut(env, dir)
 }
 
 func signIn(t *testing.T, b *browser, env []string) {
@@ -199,6 +202,36 @@ func (b *browser) typing() {
 	b.wait("the key that was searched", `location.hash === '#/keys/web'`)
 }
 
+// checkInvalidInput expects the page to blame a wrong address, and not the node.
+func (b *browser) checkInvalidInput() {
+	b.t.Helper()
+	for page, want := range map[string]string{
+		"certificates?day=tomorrow": "is not a date", "certificates?day=2030-02-31": "is not a date", "log?day=tomorrow": "is not a date", "keys/%E0": "invalid percent sign",
+	} {
+		b.shows(page, "This address is not valid", want)
+	}
+	b.shows("keys?f=constructor", "web")
+}
+
+func (b *browser) checkControls() {
+	b.t.Helper()
+	b.keys("?")
+	b.wait("the dialog", `document.querySelector('dialog').open`)
+	b.click("Close")
+	b.wait("the end of the dialog", `!document.querySelector('dialog').open`)
+
+	b.keys("/we")
+	b.wait("the suggestions", `!document.getElementById('hits').hidden && suggestions.text === 'we'`)
+	b.run(`document.querySelector('h1').click(); return ''`)
+	b.wait("the end of the suggestions", `document.getElementById('hits').hidden`)
+	b.run(`closeSearch(); return ''`)
+
+	b.visit("keys?q=web")
+	if got := b.run(`return [...document.querySelectorAll('.chips a')].find(e => e.textContent === 'JWTs').hash`); got != "#/keys?f=token&q=web" {
+		b.t.Errorf("a chip leads to %s, want the filter retained", got)
+	}
+}
+
 // follow opens a revocation as soon as there is one, and notes what the page says of it
 // until it is over. A node is dead: its lease has to run out.
 func (b *browser) follow(env []string, dir string) {
@@ -215,6 +248,9 @@ func (b *browser) follow(env []string, dir string) {
 	if first := b.run(`return toldSoFar[0]`); !strings.HasPrefix(first, "Not yet: ") || !strings.Contains(first, "n3 may") { // the others may be slow
 		b.t.Errorf("while a node may sign, the page says %q", first)
 	}
+	b.visit("nodes")
+	b.wait("the word unreachable on one line", `[...document.querySelectorAll('main td span')].find(e => e.textContent === 'unreachable')?.offsetHeight < 30`)
+	b.shows("nodes", "chancery node token --replace n3")
 	if text := b.visit("overview"); !strings.Contains(text, "Signing works, on 2 of 3 nodes") || strings.Count(text, "ci has leaked") != 1 || !strings.Contains(text, "ask deploy@example.com") {
 		b.t.Errorf("a node is dead and a leaked key trusted:\n%s", text)
 	}
@@ -264,12 +300,22 @@ func (b *browser) alone(env []string, dir string) {
 	}
 	b.visit("log/3")
 	shell(b.t, env, `chancery dev kill 1 --dir '%s'`, dir)
-	b.wait("a word about its age", `!document.getElementById('old').hidden && document.getElementById('old').innerText.startsWith('No newer state than that of ')`)
+	b.wait("a word about its age", `!document.getElementById('old').hidden &&
+		document.getElementById('old').innerText.startsWith('n1 does not answer. Open this page on n2, n3. No newer state than that of ')`)
 	if colour() == green {
 		b.t.Error("marks are green on a page that is too old")
 	}
+	if got, want := b.run(`return document.querySelector('#old a').href`), shell(b.t, env, `echo "https://${N2#https://}/console/#/log/3"`); got != want {
+		b.t.Errorf("the link to n2 is %s, want %s", got, want)
+	}
+	for _, page := range []string{"overview", "nodes"} {
+		if text := b.visit(page); !strings.HasPrefix(text, "n1 does not answer.") || strings.Contains(text, "Signing works") {
+			b.t.Errorf("%s, while its node is down:\n%s", page, text)
+		}
+	}
 	shell(b.t, env, `chancery dev start 1 --dir '%[1]s'; chancery dev start 2 --dir '%[1]s'`, dir)
 	b.wait("the newest state", `document.getElementById('old').hidden && status.leader`)
+	b.visit("log/3")
 	if colour() != green {
 		b.t.Error("marks stay grey on a page that is new")
 	}
@@ -282,10 +328,11 @@ func (b *browser) end(env []string) {
 	shell(b.t, env, `chancery token revoke "$(chancery token list -o json | jq -r '[.items[] | select(.label == "console" and .revoked_at == null)][-1].id')"`)
 	b.wait("the end of the session", `document.querySelector('h1')?.textContent.startsWith('Sign in')`)
 	token := shell(b.t, env, `chancery token create admin --ttl 1h --out token >/dev/null; cat token`)
-	b.signInWith(func() string { return token }, `me`)
+	b.signInWith(func() string { return "chy_\u2019x" }, `document.querySelector('.alert')?.textContent.startsWith('This is not a token')`)
+	b.signInWith(func() string { return " \u201c" + token + "\u201d" }, `me`)
 	b.wait("the overview again", `document.querySelector('nav a')`)
-	b.run(`signOut(); return ''`)
-	b.wait("the form", `document.getElementById('token')`)
+	b.signOut(env)
+	shell(b.t, append(env, "PASTED="+token), `echo "$PASTED" >token; env -u CHANCERY_CERT -u CHANCERY_CERT_KEY CHANCERY_TOKEN_FILE=token chancery auth whoami`)
 	b.signInWith(func() string {
 		return shell(b.t, env, `rm -f short; chancery token create admin --ttl 5s --out short >/dev/null; cat short`)
 	},

@@ -143,22 +143,10 @@ func (b *browser) signInToConsole(consoleURL string) {
 	}
 }
 
-func (b *browser) click(label string) {
-	b.t.Helper()
-	const button = `[...document.querySelectorAll('button')].find(e => e.textContent === arguments[0])`
-	b.wait(label, button, label)
-	b.run(button+`.click(); return ''`, label)
-}
-
 func (b *browser) enterAccount(account string) {
 	b.t.Helper()
 	b.wait("the provider's login form", `document.getElementById('login')`)
 	b.run(`const form = document.getElementById('login'); form.account.value = arguments[0]; form.submit(); return ''`, account)
-}
-
-func (b *browser) awaitAlert(text string) {
-	b.t.Helper()
-	b.wait(text, `document.querySelector('.alert')?.textContent.includes(arguments[0])`, text)
 }
 
 // clearCookies ends the browser's session at the provider.

@@ -28,7 +28,7 @@ var source embed.FS
 // scripts are put together in this order.
 var scripts = []string{"text.js", "parts.js", "data.js", "live.js", "paging.js", "answer.js", "overview.js", "trust.js", "accepted.js", "renewals.js",
 	"diagram.js", "map.js", "keys.js", "issuers.js", "consumers.js", "principals.js", "revocations.js", "calendar.js", "certificates.js",
-	"approvals.js", "log.js", "denials.js", "regions.js", "nodes.js", "search.js", "sso.js", "frame.js"}
+	"approvals.js", "log.js", "denials.js", "regions.js", "nodes.js", "search.js", "sso.js", "session.js", "frame.js"}
 
 // unneeded matches a script's comment lines and indentation, which the browser does not need.
 var unneeded = regexp.MustCompile(`(?m)^ *//.*\n|^ +`)

@@ -131,8 +131,8 @@ func TestPage(t *testing.T) {
 	if found := regexp.MustCompile(`(src|href)="[^#d]`).FindString(page); found != "" {
 		t.Errorf("the page asks for something more: %s", found)
 	}
-	if small := send(h, "GET", wire.PathConsole, "", "Accept-Encoding", "gzip").Body.Len(); len(page) > 160_000 || small > 52_000 {
-		t.Errorf("the console has %d bytes, %d compressed: at most 160,000 and 52,000", len(page), small)
+	if small := send(h, "GET", wire.PathConsole, "", "Accept-Encoding", "gzip").Body.Len(); len(page) > 175_000 || small > 56_000 {
+		t.Errorf("the console has %d bytes, %d compressed: at most 175,000 and 56,000", len(page), small)
 	}
 	if again := send(h, "GET", wire.PathConsole, "", "If-None-Match", w.Header().Get("ETag")); again.Code != http.StatusNotModified {
 		t.Errorf("again: %d", again.Code)

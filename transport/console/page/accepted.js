@@ -2,6 +2,8 @@
 
 const acceptedQuestion = 'Who still accepts something revoked?';
 
+const namedPerRow = 4;
+
 const leaks = () => (status?.problems || []).filter(p => p.code === 'leaked_key_trusted');
 
 // doubts returns the findings of status that contradict the answer "no consumer". They can concern
@@ -22,6 +24,14 @@ function leakNote(p) {
   return small(a('revocations', 'Key ', p.subject, ' has leaked'), '; ', signing, '.');
 }
 
+// trustedNote links to what a consumer still trusts, except for the keys that have a leakNote.
+function trustedNote(c, ownLeaks = [], limit = Infinity) {
+  const others = (c.still_trusts || []).filter(r => r.serial || !ownLeaks.some(p => p.subject === r.key));
+  const link = r => r.serial ? ['certificate ', a('certificates/' + r.serial, r.name || r.serial)] : ['key ', a('keys/' + address(r.key), r.key)];
+  const named = others.slice(0, limit).map((r, i) => [i > 0 && ', ', link(r)]);
+  return others.length > 0 && small('Still trusts the revoked ', named, others.length > limit && [' and ', a('consumers/' + address(c.name), 'more')], '.');
+}
+
 function acceptingRow(c) {
   const state = trustState(c.trust);
   const own = leaksOf(c);
@@ -30,7 +40,8 @@ function acceptingRow(c) {
     c.trusting_machines > 0 ? 'on ' + many(c.trusting_machines, 'machine') : state.label,
     soft(c.class !== 'required' && ` (${c.class})`, ' · ask ', contacts([c])),
     c.trust_detail && small(timed(c.trust_detail)),
-    own.map(leakNote));
+    own.map(leakNote),
+    trustedNote(c, own, namedPerRow));
 }
 
 // acceptedAnswer summarizes the list of consumers. Its covers function reports whether a problem of
@@ -63,8 +74,9 @@ function acceptedAnswer({ value: consumers, failure }) {
     return { ...answer, ...unknownAnswer(note), kind: 'red' };
   }
   if (consumers.next) return { ...answer, ...unknownAnswer('Only some of the consumers were read.') };
+  if (consumers.nothing_revoked) return { ...answer, kind: 'ok', text: 'Nothing is revoked' };
   if (active.length === 0) {
-    const note = ['You can read no registered consumer. To register one: ', command('chancery consumer register --help')];
+    const note = ['There is no registered consumer that you can read. To register one: ', command('chancery consumer register --help')];
     return { ...answer, ...unknownAnswer(note) };
   }
   return { ...answer, kind: 'ok', text: '0 of ' + total };

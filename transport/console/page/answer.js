@@ -15,7 +15,7 @@ async function attempt(read, path) {
     return value ? { value } : { failure: 'Your roles do not allow you to read this, or the node does not provide it.' };
   } catch (e) {
     if (e.status === 401) throw e;
-    return { failure: e instanceof Refused ? 'The request failed: ' + e.message : 'The node does not answer.' };
+    return { failure: e instanceof Refused ? 'The request failed: ' + e.message : failureText(e) };
   }
 }
 

@@ -2,9 +2,11 @@
 
 function calendarHeading(report) {
   if (!report.ending) return 'No certificate expires within five weeks';
-  const expire = report.ending === 1 ? ' expires' : ' expire';
-  const late = report.late ? number(report.late) : 'none';
-  return `${many(report.ending, 'certificate')}${expire} within five weeks, ${late} late for renewal`;
+  const onTime = report.ending - report.late;
+  const expire = onTime === 1 ? 'expires' : 'expire';
+  if (!report.late) return `${many(onTime, 'certificate')} ${expire} within five weeks, none late for renewal`;
+  const late = many(report.late, 'certificate is', 'certificates are') + ' late for renewal';
+  return onTime > 0 ? `${late}, and ${number(onTime)} more ${expire} within five weeks` : late;
 }
 
 function calendarCell(t, report, { first, chosen }) {
@@ -33,7 +35,8 @@ function calendar(report, chosen) {
   const weeks = Math.floor((Date.parse(report.until) - monday) / (7 * DAY)) + 1;
   const cells = Array.from({ length: 7 * weeks }, (_, i) => calendarCell(monday + i * DAY, report, { first: i === 0, chosen }));
   const weekdays = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat', 'Sun'].map(name => h('div', { class: 'wd' }, name));
-  const earlier = report.days.filter(d => d.day < day(monday)).map(d => h('p', { class: 'alert' }, mark('red'),
-    h('span', {}, a('certificates?day=' + d.day, many(d.ending, 'certificate')), ' stopped verifying on ', d.day, '.')));
-  return [h('div', { class: 'cal' }, weekdays, cells), earlier];
+  const outside = (kind, days, text) => days.length > 0 && banner(kind, [a('certificates?f=late', many(days.reduce((sum, d) => sum + d.ending, 0), 'certificate')), text]);
+  return [h('div', { class: 'cal' }, weekdays, cells),
+    outside('red', report.days.filter(d => d.day < day(monday)), ' stopped verifying before this week.'),
+    outside('amber', report.days.filter(d => Date.parse(d.day) >= monday + 7 * weeks * DAY), ' will expire later, but should have been renewed.')];
 }

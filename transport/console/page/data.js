@@ -8,13 +8,29 @@ class Refused extends Error {
   constructor(status, e) { super(e.message || 'The node answered ' + status + '.'); this.status = status; this.code = e.code; this.hint = e.hint; this.principals = e.principals; }
 }
 
+// Unanswered means that no response arrived.
+class Unanswered extends Error {
+  constructor() { super('The node does not answer.'); }
+}
+
+// InvalidInput is a mistake in the page's address or in a form, which a retry cannot fix.
+class InvalidInput extends Error {}
+
+// failureText describes an error to the user. It blames the node only if that has not responded.
+function failureText(e) {
+  if (e instanceof Refused || e instanceof Unanswered || e instanceof InvalidInput) return e.message;
+  console.error(e);
+  return 'The console has failed: ' + e.message + '.';
+}
+
 // request asks the node that served this page for what it knows. Without a leader that gets
 // old, and the page says how old.
 async function request(path, options = {}) {
-  const r = await fetch(path, { cache: 'no-store', credentials: 'same-origin', signal: AbortSignal.timeout(20e3), ...options, headers: { 'Chancery-Consistency': 'stale', ...options.headers } });
+  const unanswered = () => { throw new Unanswered(); };
+  const r = await fetch(path, { cache: 'no-store', credentials: 'same-origin', signal: AbortSignal.timeout(20e3), ...options, headers: { 'Chancery-Consistency': 'stale', ...options.headers } }).catch(unanswered);
   const date = Date.parse(r.headers.get('Date'));
   if (date && Math.abs(date - now()) > 3e3) clockOffset = date + 500 - Date.now(); // the header has whole seconds
-  const text = await r.text();
+  const text = await r.text().catch(unanswered);
   if (!r.ok) {
     let e = {};
     try { e = JSON.parse(text); } catch { /* a proxy answered */ }
@@ -79,7 +95,7 @@ async function searchBackwards(path, cursor) {
 }
 
 // changesSilently reports whether a response can change without an event, as when a verifier's report expires.
-const changesSilently = path => /^(reports\/(trust|renewals|revocations)|consumers)/.test(path) || (path.startsWith('audit') && !path.includes('cursor='));
+const changesSilently = path => /^(reports\/(trust|renewals|revocations|certificates)|certificates|consumers|rotations)/.test(path) || (path.startsWith('audit') && !path.includes('cursor='));
 
 // concerns says whether an event can change an answer. Names in paths spare those of other keys.
 function concerns(event, path) {
@@ -95,7 +111,7 @@ function concerns(event, path) {
   if (about === 'signature') return what === 'keys' && name === event.key;
   if (['token', 'principal', 'crl', 'responder', 'profile'].includes(about)) return false;
   if (about === 'proposal') return what === 'proposals' || what === 'operations';
-  if (about === 'node' || about === 'cluster') return ['nodes', 'operations', 'keys'].includes(what);
+  if (about === 'node' || about === 'cluster') return ['operations', 'keys'].includes(what);
   if (what === 'reports' && !path.startsWith('reports/revocations')) return false; // signatures cost every node a search
   if (what === 'keys' && name && event.key) return decodeURIComponent(name) === event.key;
   return ['keys', 'rotations', 'consumers', 'operations', 'reports'].includes(what);

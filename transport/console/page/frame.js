@@ -1,4 +1,4 @@
-// The frame around every page: addresses, search, keys, and who is signed in.
+// The frame around every page: addresses, search and keys.
 
 let me = null; // who the node takes this browser for
 const $ = selector => document.querySelector(selector);
@@ -9,8 +9,8 @@ const menu = [['overview', 'Overview', 'o'], ['map', 'Trust map', 'm'], ['keys',
 
 // counts stand beside the names of pages, where there is something to say.
 function counts(s) {
-  const open = new Set([...s.open_fences.map(f => f.key || f.index), ...doubts().map(p => p.subject)]).size, late = answers.get('reports/certificates')?.value?.late;
-  return { revocations: open ? open + ' open' : '', certificates: late ? number(late) + ' late' : '', nodes: s.nodes.filter(signs).length + '/' + s.nodes.length };
+  const open = new Set([...s.open_fences.map(f => f.key || f.index), ...doubts().map(p => p.subject)]).size;
+  return { revocations: open ? open + ' open' : '', nodes: unreachable ? '' : s.nodes.filter(signs).length + '/' + s.nodes.length };
 }
 
 // readableCounts counts the keys and proposals that the caller can read. Status counts those of all teams.
@@ -19,8 +19,12 @@ async function readableCounts(s) {
     const l = await may(path).catch(() => null); // a missing count must not hide the page
     return l?.items.length ? number(l.items.length) + (l.next ? '+' : '') : '';
   };
-  const [keys, approvals] = await Promise.all([s.warnings?.length ? count('keys?limit=1000') : number(s.keys.total), s.open_proposals ? count('proposals') : '']);
-  return { keys, approvals };
+  const countLate = async () => { // once a page has read it, it is kept up to date
+    const report = answers.get('reports/certificates')?.value && await may('reports/certificates').catch(() => null);
+    return report?.late ? number(report.late) + ' late' : '';
+  };
+  const [keys, approvals, certificates] = await Promise.all([s.warnings?.length ? count('keys?limit=1000') : number(s.keys.total), s.open_proposals ? count('proposals') : '', countLate()]);
+  return { keys, approvals, certificates };
 }
 
 function drawFrame(page, readable) {
@@ -75,79 +79,43 @@ async function show(still) {
   }
 }
 
+function decodeAddress(part) {
+  try { return decodeURIComponent(part); } catch { throw new InvalidInput(`“${part}” has an invalid percent sign. The link may have been cut off.`); }
+}
+
 async function draw(turn, still) {
-  const [path, query] = (location.hash.replace(/^#\/?/, '') || 'overview').split('?'), [name, ...more] = path.split('/'), page = pages[name] ? name : 'overview', q = new URLSearchParams(query), before = shown;
+  const [path, query] = (location.hash.replace(/^#\/?/, '') || 'overview').split('?'), [name, ...more] = path.split('/'), page = Object.hasOwn(pages, name) ? name : 'overview', q = new URLSearchParams(query), before = shown;
   let id = more.join('/'), content;
   shown = new Set();
   if (!still) { unfinished = ''; document.body.classList.add('busy'); }
   try {
-    id = more.map(decodeURIComponent).join('/');
+    id = more.map(decodeAddress).join('/');
     content = await pages[page](id, q);
   } catch (e) {
+    if (turn !== drawing) return;
     if (e.status === 401) { signedOut(ended); return; }
-    if (still) { shown = before; failingSince ||= now(); age(); return; } // the page stays, and says how old it is
-    if (!(e instanceof Refused)) console.error(e);
-    content = [title('This page could not be read'), lead(e instanceof Refused ? e.message : 'The node does not answer.', ' It is tried again by itself.')];
-    setTimeout(soon, 2000);
+    if (e instanceof InvalidInput || e.status === 400) {
+      content = [above(page, capital(page)), title('This address is not valid'), lead(e.message)];
+    } else if (still) { // the page stays, and says how old it is
+      shown = before;
+      failingSince ||= now();
+      age();
+      return;
+    } else {
+      content = [title('This page could not be read'), lead(failureText(e), ' It is tried again by itself.')];
+      setTimeout(soon, 2000);
+    }
   }
-  const readable = status && await readableCounts(status);
+  const readable = status && !unreachable && await readableCounts(status);
   if (turn !== drawing) return;
   failingSince = 0;
   document.body.classList.remove('busy');
   drawFrame(page, readable);
-  patchAll($('main'), content);
+  patchAll($('main'), [remark && banner('amber', remark), content]);
   performance.mark('shown');
   document.title = ($('main h1')?.textContent || 'Chancery') + ' · Chancery';
   if (!still) (id && page !== 'keys' && document.getElementById(id) || $('main')).scrollIntoView({ block: id && document.getElementById(id) ? 'start' : 'end', inline: 'nearest' });
   if (!still && !(id && document.getElementById(id))) scrollTo(0, 0);
-}
-
-// ---- signing in
-
-async function signIn(session) {
-  if (session) await post('/console/session', session);
-  const [who] = await Promise.all([request('/v1/auth/whoami'), readStatus()]);
-  me = who;
-}
-
-function signedOut(why) {
-  outdated(() => true); // the next user must not get the responses that are still in flight
-  asked.clear();
-  me = null; status = null; lastEvent = ''; answers.clear(); drawing++;
-  closeSearch();
-  document.body.classList.remove('busy', 'old');
-  $('nav').replaceChildren(); $('#fresh').replaceChildren(); $('#old').hidden = true;
-  $('main').replaceChildren(title('Sign in to see this cluster'), why ? h('p', { class: 'alert' }, mark('red'), h('span', {}, why)) : '', h('div', { id: 'providers' }), lead('Type this where you use the command line; it opens this page with a session that can only read:'), h('p', { class: 'after' }, command('chancery console')),
-    section('Or with a token', h('form', { id: 'token' }, h('input', { type: 'password', name: 'token', 'aria-label': 'Token', placeholder: 'chy_...', autocomplete: 'off', required: true }), ' ', h('button', { class: 'go' }, 'Sign in')), h('p', { class: 'soft after' }, 'It is traded for a session of at most eight hours, and not kept.')));
-  document.title = 'Sign in · Chancery';
-  offerProviders($('#providers'));
-}
-
-async function withToken(token) {
-  const authorized = { Authorization: 'Bearer ' + token.trim() }, made = await post('/v1/auth/session', {}, authorized);
-  await signIn({ token: made.token, index: made.position.index });
-}
-
-async function begin() {
-  const code = /^#([A-Z2-7]{20,})$/.exec(location.hash)?.[1];
-  let why;
-  if (code) history.replaceState(null, '', location.pathname); // it is worth nothing now, and must not look as if it were
-  const returned = takeProviderResponse();
-  try {
-    if (returned) await finishSSO(returned);
-    await signIn(code && { code });
-  } catch (e) {
-    if (!(e instanceof Refused)) why = 'The node does not answer. Load this page again when it does.';
-    else if (code || returned || e.status !== 401) why = e.message;
-    signedOut(why);
-    return;
-  }
-  await start();
-}
-
-async function start() {
-  age();
-  await show();
 }
 
 // ---- what people do
@@ -164,12 +132,6 @@ async function copy(button) {
   setTimeout(() => button.classList.remove('done'), 1500);
 }
 
-async function signOut() {
-  const id = me.token_id;
-  try { await post('/console/session', {}); } catch { /* the node has gone: the cookie ends by itself */ }
-  signedOut('You have signed out here. To end the session everywhere: chancery token revoke ' + id);
-}
-
 document.addEventListener('click', e => {
   const button = e.target.closest('button'), time = e.target.closest('time');
   if (button?.classList.contains('cmd')) copy(button);
@@ -180,7 +142,7 @@ document.addEventListener('click', e => {
   else if (button?.dataset.do === 'theme') theme();
   else if (button?.dataset.do === 'close') $('dialog').close();
   else if (time && !time.closest('a') && !time.hasAttribute('data-fixed')) { exactly = !exactly; show(true); }
-  if (e.target.closest('#hits a')) closeSearch();
+  if (e.target.closest('#hits a')) closeSearch(); else if (!e.target.closest('.find')) hideSuggestions();
   if (e.target.closest('a')) openMenu(false);
   if (e.target.closest('.skip')) { e.preventDefault(); $('main').focus(); }
 });
@@ -189,7 +151,7 @@ document.addEventListener('submit', async e => {
   e.preventDefault();
   if (e.target.id !== 'token') return;
   const token = new FormData(e.target).get('token');
-  try { await withToken(token); } catch (x) { signedOut(x instanceof Refused ? x.message : 'The node does not answer.'); return; }
+  try { await withToken(token); } catch (x) { signedOut(failureText(x)); return; }
   await start();
 });
 
@@ -220,7 +182,12 @@ document.addEventListener('keydown', e => {
   else if (e.key === '/') { e.preventDefault(); $('#q').focus(); } else if (e.key === 't') { exactly = !exactly; show(true); } else if (e.key === 'd') theme(); else if (e.key === '?') $('dialog').showModal();
 });
 
-addEventListener('hashchange', () => { if (/^#[A-Z2-7]{20,}$/.test(location.hash)) begin(); else show(); });
+$('#q').addEventListener('focus', () => drawSuggestions());
+document.addEventListener('focusin', e => { if (!e.target.closest('.find')) hideSuggestions(); });
+addEventListener('hashchange', () => {
+  remark = '';
+  if (/^#[A-Z2-7]{20,}$/.test(location.hash)) begin(); else show();
+});
 document.addEventListener('visibilitychange', () => { if (!visible()) stream?.abort(); else if (me) readStatus().then(() => { age(); show(true); }, () => age()); });
 setInterval(() => { for (const t of document.querySelectorAll('time:not([data-fixed])')) { const text = relative(Date.parse(t.dateTime)); if (t.textContent !== text) t.textContent = text; } if (me) age(); }, 1000);
 

@@ -44,15 +44,17 @@ function comesNext(k) {
 }
 
 const purposes = { prod: /code|artifact/, token: /token|assertion/, certificate: /certificate|ssh/ };
+const keyTabs = { '': 'All', prod: 'Code and artifacts', token: 'JWTs', certificate: 'X.509 and SSH CAs', ended: 'No active version' };
 
 async function keysPage(name, q) {
   if (name) return keyPage(name);
-  const kind = q.get('f') || '', text = (q.get('q') || '').toLowerCase(), ask = text && status?.keys.total > 1000 ? '&match=' + encodeURIComponent(text) : '';
+  const kind = Object.hasOwn(keyTabs, q.get('f')) ? q.get('f') : '', text = (q.get('q') || '').trim().toLowerCase(), ask = text && status?.keys.total > 1000 ? '&match=' + encodeURIComponent(text) : '';
   const [keys, rotations, trust] = await Promise.all([need('keys?limit=1000' + ask), may('rotations?state=all&limit=1000'), readTrust()]);
   const plans = new Map((rotations?.items || []).map(r => [r.key, r]));
   const found = keys.items.filter(k => (!kind || (kind === 'ended' ? !k.active_version : purposes[kind]?.test(k.purpose)))
     && [k.name, k.owner, k.business_reason].some(s => s.toLowerCase().includes(text)));
   const consumers = new Map(trust.items.map(n => [n.name, n.verifiers]));
+  const tab = f => withQuery('keys', '', { f, q: q.get('q') });
   const row = k => [
     [a('keys/' + address(k.name), b(k.name)), small(k.purpose, ', ', k.alg, /imported|adopted/.test(k.provenance) && [', ', k.provenance])],
     k.business_reason,
@@ -62,7 +64,7 @@ async function keysPage(name, q) {
   return [title(keys.next ? 'More than ' : '', kind || text ? number(found.length) + ' of ' : '', many((!keys.warnings && status?.keys.total) || keys.items.length, 'key')),
     lead('A cluster-wide admin, operator or auditor can export the inventory: ', command('chancery report inventory -o csv')),
     h('div', { class: 'chips' }, filter('keys', q.get('q') || '', 'Name, owner or reason'),
-      chips('keys' + (kind && '?f=' + kind), [['keys', 'All'], ['keys?f=prod', 'Code and artifacts'], ['keys?f=token', 'JWTs'], ['keys?f=certificate', 'X.509 and SSH CAs'], ['keys?f=ended', 'No active version']])),
+      chips(tab(kind), Object.entries(keyTabs).map(([f, label]) => [tab(f), label]))),
     notices(keys, trust), table(['Key', '=Business reason', '=Owner', '=State', '=Next step'], found.slice(0, most).map(row),
       keys.items.length ? 'No keys match.' : 'There is no key yet, or none that you may see.'), rest(found.length, keys.next)];
 }
@@ -111,10 +113,16 @@ function consumersOfKey(k, consumers) {
   const row = c => {
     const own = c.keys.find(x => x.key === k.name);
     return [[consumerLink(c.name), c.class !== 'required' && soft(' ' + c.class), small(c.owner, ' ', c.contact)], trustCell({ ...own, retired_at: c.retired_at }),
-      `${own.confirmed} of ${own.expect} expected`, at(own.last_seen_at)];
+      confirmationCell(own), at(own.last_seen_at)];
   };
   return [section('Consumers', notices(consumers), table(['Consumer', '=State', '=Machines with current keys', 'Last report'], consumers.items.map(row), 'Unknown: no consumer is registered for this key.')),
     unregisteredClients(consumers.shadow)];
+}
+
+// useOf describes the signatures of a key pair. The API counts tests for consumers, but not as its last use.
+function useOf(i) {
+  if (!i.signatures) return 'never used';
+  return i.last_used_at ? [many(i.signatures, 'signature'), ', last ', at(i.last_used_at)] : 'only ' + many(i.signatures, 'test signature');
 }
 
 function keyPairs(k) {
@@ -124,7 +132,7 @@ function keyPairs(k) {
     const i = v.instances.find(x => x.node === node && x.condition === 'ready') || v.instances.find(x => x.node === node); // a replacement may reuse the name
     if (!i) return soft('none');
     const kind = i.condition === 'pending' ? 'amber' : i.condition !== 'ready' || i.revocation || v.revocation ? 'red' : i.may_sign && !unheard.has(node) ? 'ok' : 'idle';
-    return [mark(kind), i.kid ? [h('code', { title: i.kid }, i.kid.slice(0, 8)), small(i.signatures ? [many(i.signatures, 'signature'), ', last ', at(i.last_used_at)] : 'never used')] : 'not generated yet'];
+    return [mark(kind), i.kid ? [h('code', { title: i.kid }, i.kid.slice(0, 8)), small(useOf(i))] : 'not generated yet'];
   };
   return section('Key pairs by node', table(['Version', ...nodes.map(n => n + (unheard.has(n) ? ', does not answer' : ''))], versions.map(v => [[b('v' + v.version), soft(' ', versionState(v)), small(v.provenance === 'dealt' ? 'shared' : v.provenance)], ...nodes.map(n => cell(v, n))]), 'None that is trusted.'));
 }

@@ -4,12 +4,19 @@
 const ended = 'The session has ended.';
 let status = null, lastEvent = '', lost = false, streaming = false;
 let failingSince = 0; // when a refresh of the page first failed
+let unreachable = false; // the last request for status got no response from the node
 const tooOld = 10e3; // the state of a node that works is a second old
 const visible = () => document.visibilityState === 'visible';
 const pause = ms => new Promise(done => setTimeout(done, ms));
 
 async function readStatus() {
-  status = await request('/v1/status');
+  try {
+    status = await request('/v1/status', { signal: AbortSignal.timeout(tooOld) });
+    unreachable = false;
+  } catch (e) {
+    unreachable = e instanceof Unanswered || (e.status >= 500 && !e.code); // without a code, a proxy has responded
+    throw e;
+  }
   answers.set('status', { value: status, old: false });
   lastEvent ||= status.position.epoch + '-' + status.position.index; // the stream goes on from here
 }
@@ -20,7 +27,16 @@ async function watchStatus() {
     await pause(status?.open_fences.length ? 500 : 2000);
     if (!visible() || !me) continue;
     const before = status?.position;
-    try { await readStatus(); } catch (e) { if (e.status === 401) signedOut(ended); age(); continue; }
+    try {
+      await readStatus();
+    } catch (e) {
+      if (!me) continue; // the user has signed out meanwhile
+      if (e.status === 401) signedOut(ended);
+      age();
+      if (unreachable) show(true);
+      continue;
+    }
+    if (!me) continue;
     if (!streaming && before?.index !== status.position.index) outdated(() => true);
     outdated(path => path.startsWith('issuers')); // outages and CRL expiry produce no events
     if (round % 5 === 0) outdated(path => changesSilently(path) && answers.get(path)?.value !== null);
@@ -32,11 +48,21 @@ async function watchStatus() {
 
 // age says how old this page's truth is. What is too old claims nothing: its green goes.
 function age() {
-  const asOf = status && Math.min(Date.parse(status.as_of), failingSince || Infinity), old = !status || now() - asOf > tooOld;
+  const asOf = status && Math.min(Date.parse(status.as_of), failingSince || Infinity), old = !status || unreachable || now() - asOf > tooOld;
   document.body.classList.toggle('old', old);
   const line = document.getElementById('old');
   line.hidden = !old || !status;
-  if (!line.hidden) line.replaceChildren('No newer state than that of ', b(utc(asOf)), '. What has changed since is not on this page.');
+  if (line.hidden) return;
+  patchAll(line, [unreachable && [b(unreachableHeadline()), ' ', otherConsoles()], 'No newer state than that of ', b(utc(asOf)), '. What has changed since is not on this page.']);
+}
+
+const unreachableHeadline = () => status.answered_by + ' does not answer.';
+
+// otherConsoles links to this page on the other nodes, each of which has its own sign-in.
+function otherConsoles() {
+  const others = nodesByName(status).filter(n => n.node !== status.answered_by && n.status === 'member');
+  const link = (n, i) => [i > 0 && ', ', h('a', { href: `https://${n.api_addr}/console/${location.hash}` }, n.node)];
+  return others.length > 0 && ['Open this page on ', others.map(link), '. '];
 }
 
 // watchEvents reads the stream with fetch: it brings the cookie, goes on where it broke off,

@@ -98,7 +98,7 @@ async function mapPage(name, q) {
   const view = { limit, below: groupBy(trust.items, n => n.above || []), more: withQuery(name ? 'map/' + address(name) : 'map', q, { show: limit * 4 }),
     ofOwner: owner => withQuery('map', q, { owner }) };
   if (name) return impactPage(name, trust, view);
-  const text = (q.get('q') || '').toLowerCase(), owner = q.get('owner');
+  const text = (q.get('q') || '').trim().toLowerCase(), owner = q.get('owner');
   const mentions = n => [n.name, n.owner, ...n.signers, ...n.verifiers.map(v => v.consumer)].some(s => s.toLowerCase().includes(text));
   const matches = trust.items.filter(n => (!owner || n.owner === owner) && mentions(n));
   const names = new Set(matches.flatMap(n => [n.name, ...n.above || []])), nodes = trust.items.filter(n => names.has(n.name));

@@ -132,7 +132,14 @@ function approvalsRow(proposals) {
 const agendaRows = 5;
 const expiryDays = 3;
 
+// unreachableOverview claims nothing about the present, and needs no request.
+function unreachableOverview() {
+  return [title(unreachableHeadline()), lead('This node serves the page, so the state of the cluster is unknown. ', otherConsoles(), 'Or run: ', command('chancery status')),
+    status.problems.length > 0 && section('Problems when it last answered', h('ul', { class: 'rows' }, groupedRows(status)))];
+}
+
 async function overviewPage() {
+  if (unreachable) return unreachableOverview();
   const [s, consumers, late, rotations, expiries, waiting] = await Promise.all([
     need('status'),
     attempt(readAll, everyConsumer),

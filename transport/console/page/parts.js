@@ -14,7 +14,7 @@ const commands = rows => h('dl', { class: 'cmds' }, rows.filter(Boolean).map(([w
 // advice splits a hint into its alternatives and steps, each with its text and command.
 const advice = hint => (hint || '').split(/; |, (?=(?:and )?then chancery )/).map(step => {
   const [, words, text, effect] = /^(.*?):? ?((?:echo '.*\| )?(?:chancery|systemctl|journalctl) [a-z-].*?)( (?:lets|takes) it .*)?$/s.exec(step) || [null, step];
-  return h('div', {}, words && small(words), text && command(text), effect && small(effect));
+  return h('div', {}, words && small(timed(words)), text && command(text), effect && small(timed(effect)));
 });
 
 // ownerName wraps an address before its @ instead of in mid-word.
@@ -33,6 +33,7 @@ const facts = rows => h('dl', { class: 'facts' }, rows.filter(Boolean).map(([nam
 const above = (to, name) => h('p', { class: 'soft' }, a(to, name));
 const lead = (...text) => h('p', { class: 'lead' }, ...text);
 const title = (...text) => h('h1', {}, ...text);
+const banner = (kind, text) => h('p', { class: kind === 'red' ? 'alert' : 'alert calm' }, mark(kind), h('span', {}, text));
 const section = (name, ...content) => h('section', {}, h('h2', {}, name), ...content);
 
 // chips choose between addresses of one page.
@@ -69,6 +70,13 @@ function withQuery(path, q, changes) {
     if (value) changed.set(name, value); else changed.delete(name);
   }
   return path + (String(changed) && '?' + changed);
+}
+
+// dayParameter returns the parameter day of the address, or '' without one.
+function dayParameter(q) {
+  const text = q.get('day') || '', t = Date.parse(text);
+  if (text && (isNaN(t) || day(t) !== text)) throw new InvalidInput(`“${text}” is not a date. Write the day like ${day(now())}.`);
+  return text;
 }
 
 const activeFilters = (page, q, names) => names.filter(name => q.get(name))

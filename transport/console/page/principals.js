@@ -12,7 +12,7 @@ function credentialsOf(p) {
 
 async function principalsPage(name, q) {
   if (name) return principalPage(name);
-  const all = await readAll(everyPrincipal), text = (q.get('q') || '').toLowerCase();
+  const all = await readAll(everyPrincipal), text = (q.get('q') || '').trim().toLowerCase();
   if (!all) return [forbidden('other principals'), h('p', { class: 'after' }, 'Your own: ', principalLink(me.principal))];
   const matches = all.items.filter(p => [p.name, ...p.roles].some(s => s.toLowerCase().includes(text)));
   const row = p => [[principalLink(p.name), small(p.kind, p.team && [', team ', p.team])], tags(p.roles), credentialsOf(p), principalState(p)];

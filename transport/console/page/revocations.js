@@ -64,7 +64,7 @@ function confirmedStep(r) {
 // eachMachine lists the least safe machines. The command details lists all of them.
 function eachMachine(r, details) {
   const shown = r.verifiers.slice(0, 100), color = { trusts: 'red', silent: 'red', excused: 'amber', loaded: 'idle', tested: 'ok' };
-  const rows = [...shown.map(m => [[b(m.consumer), ' ', m.instance], [mark(color[m.state]), m.state], m.detail, at(m.at)]),
+  const rows = [...shown.map(m => [[b(m.consumer), ' ', m.instance], [mark(color[m.state]), m.state], timed(m.detail || ''), at(m.at)]),
     ...r.unregistered.slice(0, 100).map(u => [[b(u.address), small(u.agent)], [mark('amber'), 'unknown'], 'not registered', at(u.last_at)])];
   return rows.length > 0 && section('Machines', table(['Consumer and machine', '=State', '=Why', 'Last report'], rows),
     rows.length < r.verifiers.length + r.unregistered.length && h('p', { class: 'soft after' }, 'For the other machines: ', command(details)));

@@ -40,10 +40,11 @@ async function lookUp(text) {
 async function searchPage(_, q) {
   const text = (q.get('q') || '').trim();
   if (!text) return [title('Search'), lead('Enter a name, a serial number or a key ID in the box above.')];
-  const byName = 'certificates?state=good&subject=' + address('*' + text + '*');
-  const [{ hits, sources }, certificates] = await Promise.all([lookUp(text), readPage(byName, new URLSearchParams())]);
-  const all = [...hits.slice(0, most), ...(certificates?.items || []).map(c => [certificateName(c), 'certificate', 'certificates/' + c.serial])];
-  return [title('Results for “', text, '”'), notices(...sources, certificates, certificates?.next && { warnings: ['more certificates may match'] }),
+  const byName = state => readPage(certificateQuery({ state, text }), new URLSearchParams());
+  const [{ hits, sources }, ...lists] = await Promise.all([lookUp(text), byName('unrevoked'), byName('on_hold')]);
+  const certificateHit = c => [certificateName(c), c.status === 'good' ? 'certificate' : ['certificate, ', certificateStatus(c)], 'certificates/' + c.serial];
+  const all = [...hits.slice(0, most), ...lists.flatMap(l => l?.items || []).map(certificateHit)];
+  return [title('Results for “', text, '”'), notices(...sources, ...lists, lists.some(l => l?.next) && { warnings: ['more certificates may match'] }),
     h('div', { class: 'after' }, table(['Name', 'Type'], all.map(([name, type, to]) => [a(to, b(name)), type]), 'Nothing found.')), rest(hits.length),
     h('p', { class: 'after' }, 'Revoked and expired certificates are not searched by name. ', a('certificates?f=good&q=' + address(text), 'More certificates'))];
 }
@@ -59,6 +60,12 @@ function drawSuggestions(move = 0) {
   if (hits.length) $('#q').setAttribute('aria-activedescendant', 'hit' + pick); else $('#q').removeAttribute('aria-activedescendant');
 }
 
+function hideSuggestions() {
+  $('#hits').hidden = true;
+  $('#q').setAttribute('aria-expanded', 'false');
+  $('#q').removeAttribute('aria-activedescendant');
+}
+
 async function suggest() {
   const text = $('#q').value.trim();
   let hits = [];
@@ -70,6 +77,7 @@ async function suggest() {
   if (text !== $('#q').value.trim()) return;
   suggestions = { text, hits };
   drawSuggestions();
+  if (!document.activeElement.closest('.find')) hideSuggestions(); // the user has moved on
 }
 
 async function choose() {

@@ -22,7 +22,7 @@ async function startSSO(provider, principal) {
     sessionStorage.sso = JSON.stringify({ ...login, provider, principal, page: location.hash });
     location.assign(url);
   } catch (e) {
-    signedOut(e instanceof Refused ? e.message : 'The node does not answer, or this browser blocks session storage.');
+    signedOut(e instanceof DOMException ? 'Single sign-on needs session storage, which this browser blocks.' : failureText(e));
   }
 }
 

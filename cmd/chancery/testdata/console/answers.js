@@ -19,6 +19,7 @@ const cases = [
   { name: 'outdated consumer', consumers: { items: [consumer({ trust: 'outdated' })] }, want: [incomplete, 'Unknown for 1 of 1'] },
   { name: 'missing field', consumers: { items: [consumer({})] }, want: [incomplete, 'Unknown for 1 of 1'] },
   { name: 'no consumers', consumers: { items: [] }, want: [incomplete, 'no registered consumer'] },
+  { name: 'nothing revoked', consumers: { items: [], nothing_revoked: true }, want: ['Nothing is wrong.', 'Nothing is revoked'] },
   { name: 'too many consumers', consumers: { ...healthy.consumers, next: 'more' }, want: [incomplete, 'Only some'] },
   { name: 'forbidden consumers', consumers: new Refused(403, {}), want: [incomplete, 'Your roles'] },
   { name: 'uncounted verifiers', consumers: { ...healthy.consumers, warnings: ['n3 is not counted'] }, want: ['N3 is not counted'] },
@@ -64,6 +65,12 @@ async function check() {
     const { kind } = holdoutAnswer({ consumers_still_trusting: [], verifier_counts: counts });
     if (kind !== want) failures.push(`a revocation with the machines ${JSON.stringify(counts)} is ${kind}, want ${want}`);
   }
+  const hint = h('div', {}, advice('it is due at 2030-01-02T03:04:05Z: chancery key rotate k')).textContent;
+  if (!hint.includes('2030-01-02 03:04:05 UTC')) failures.push('advice has a raw timestamp: ' + hint);
+  if (useOf({ signatures: 8, last_used_at: null }) !== 'only 8 test signatures') failures.push('canaries count as a use');
+  const endpoints = [{ target: 'good.test', result: 'accepts' }, { target: 'bad.test', result: 'refuses', failing: true }];
+  const probed = h('div', {}, endpoints.map(endpointLine)).textContent;
+  if (probed !== 'good.testacceptsbad.test failsrefuses') failures.push('only the failing endpoint must be marked: ' + probed);
   return failures.join('\n');
 }
 
