@@ -149,7 +149,8 @@ func (b *browser) checkCertificatePages() {
 // checkCertificateStatuses issues certificates of mesh-ca, and revokes them at the end.
 func (b *browser) checkCertificateStatuses(run func(string) string) {
 	b.t.Helper()
-	run(`chancery cert issue --issuer mesh-ca --dns brief.test --ttl 1m --out brief.pem --key-out brief.key`)
+	run(`chancery cert issue --issuer mesh-ca --dns brief.test --ttl 1m --out brief.pem --key-out brief.key
+		chancery cert renew brief.pem --key-file brief.key`) // a short certificate can be late only if it is a renewal
 	serial := run(`chancery cert issue --issuer mesh-ca --dns bücher.test --out idn.pem --key-out idn.key >/dev/null
 		openssl x509 -in idn.pem -noout -serial | cut -d= -f2 | tr A-F a-f`)
 	b.shows("certificates/"+serial, "Status good", "Valid until 2")
@@ -183,10 +184,20 @@ func (b *browser) checkConsumerEvents(run func(string) string) {
 	b.t.Helper()
 	run(`chancery consumer waive mirror --key releases --version 2 --gate activate --comment 'INC-77 of another team'`)
 	b.shows("log?f=all", "mirror was waived for releases")
-	got := b.run(`return h('p', {}, said({ kind: 'testcert.revoked', key: 'dev', data: { serials: ['a', 'b'] } }, ['nginx'])).textContent`)
-	if want := "2 test certificates of dev for nginx revoked routinely"; got != want {
-		b.t.Errorf("an event about test certificates reads %q, want %q", got, want)
+
+	// The probe's endpoint is the node's own API, which does not behave like a service of mesh-ca.
+	run(`chancery consumer register probed --key mesh-ca --probe-as chancery-probe --clients-only --owner mesh@example.com --out probed.enrolment
+		chancery consumer enrol probed --enrolment probed.enrolment --probe-key --context-out probed.context`)
+	b.visit("log?f=all")
+	b.wait("the test certificates", `/test certificates? .*of mesh-ca for probed issued/.test(document.querySelector('main').textContent)`)
+	if text := b.visit("log"); strings.Contains(text, "test certificate") {
+		b.t.Errorf("the first view of the log has routine events:\n%s", text)
 	}
+	run(`env -u CHANCERY_CERT -u CHANCERY_CERT_KEY chancery --context ./probed.context consumer run probed --roots root.pem --out probed.pem --once \
+		--probe "https://${N1#https://}/nosuch" || true`)
+	b.visit("consumers/probed")
+	b.wait("the failing endpoint", `document.querySelector('main').textContent.includes('/nosuch fails')`)
+	b.visit("consumers/probed")
 }
 
 // checkRevokedCA reads a certificate of web-ca, which is revoked as compromised.

@@ -16,6 +16,12 @@ const cases = [
   { name: 'healthy', want: ['Nothing is wrong.', '0 of 2 consumers', 'Nothing is late'] },
   { name: 'retired consumer', consumers: { items: [...healthy.consumers.items, consumer({ retired_at: inDays(-1) })] }, want: ['0 of 2 consumers'] },
   { name: 'trusting consumer', consumers: { items: [consumer({ trust: 'trusts' })] }, want: ['is still accepted.', '1 of 1 consumer'] },
+  {
+    name: 'leaked key and certificate',
+    status: statusWith(problem('leaked_key_trusted', 'critical', 'ca')),
+    consumers: { items: [consumer({ trust: 'trusts', still_trusts: [{ key: 'ca' }, { key: 'corp', serial: 'ab', name: 'laptop' }] })] },
+    want: ['Key ca has leaked', 'Still trusts the revoked certificate laptop.'],
+  },
   { name: 'outdated consumer', consumers: { items: [consumer({ trust: 'outdated' })] }, want: [incomplete, 'Unknown for 1 of 1'] },
   { name: 'missing field', consumers: { items: [consumer({})] }, want: [incomplete, 'Unknown for 1 of 1'] },
   { name: 'no consumers', consumers: { items: [] }, want: [incomplete, 'no registered consumer'] },
