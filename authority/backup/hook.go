@@ -10,50 +10,35 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chancery-project/chancery/fsm/shell"
+	"github.com/chancery-project/chancery/authority/hook"
 )
 
 // Limits of the hook.
 const (
-	hookWait       = 5 * time.Second // for its output, after its end
-	maxHookFiles   = 100             // in one run, so that the arguments always fit
-	maxHookOutput  = 200             // bytes of the last line, for the message
-	maxHookCapture = 64 << 10        // bytes; more than any private key, so that its first line is seen
+	maxHookFiles  = 100 // in one run, so that the arguments always fit
+	maxHookOutput = 200 // bytes of the last line, for the message
 )
 
 // runHook runs a program, without a shell, with the files as its last arguments.
 func runHook(ctx context.Context, argv, files []string, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	out := new(lastLine)
 	cmd := exec.CommandContext(ctx, argv[0], append(argv[1:len(argv):len(argv)], files...)...)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = out, out, hookWait
-	ownGroup(cmd)
-	err := cmd.Run()
+	hook.UseOwnGroup(cmd)
+	out, err := hook.Run(cmd)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return fmt.Errorf("%s did not end within %s and was stopped", argv[0], limit)
-	case out.String() != "":
-		return fmt.Errorf("%s: %w: %s", argv[0], err, out)
+	case out != "":
+		return fmt.Errorf("%s: %w: %s", argv[0], err, lastLine(out))
 	}
 	return fmt.Errorf("%s: %w", argv[0], err)
 }
 
-// lastLine keeps the last line of a program's output.
-type lastLine struct{ text []byte }
-
-func (l *lastLine) Write(b []byte) (int, error) {
-	l.text = append(l.text, b...)
-	if over := len(l.text) - maxHookCapture; over > 0 {
-		l.text = append(l.text[:0], l.text[over:]...)
-	}
-	return len(b), nil
-}
-
-func (l *lastLine) String() string {
-	text := strings.TrimSpace(shell.Redact(string(l.text)))
+// lastLine returns the start of the last line of a program's output.
+func lastLine(text string) string {
 	text = text[strings.LastIndexByte(text, '\n')+1:]
 	return strings.ToValidUTF8(text[:min(len(text), maxHookOutput)], "")
 }

@@ -10,6 +10,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/chancery-project/chancery/authority/hook"
 )
 
 // commandLogins returns the protocol in which the service's own client logs in with each certificate.
@@ -73,7 +75,7 @@ func (p *Prober) runWithFiles(ctx context.Context, files map[string][]byte) (res
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-c", p.config.Command)
+	cmd := hook.Shell(ctx, p.config.Command)
 	cmd.Env = append(os.Environ(), "CHANCERY_TEST="+dir)
 	err = cmd.Run()
 	exit, exited := errors.AsType[*exec.ExitError](err)

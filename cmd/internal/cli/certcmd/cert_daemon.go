@@ -232,36 +232,3 @@ func pause(ctx context.Context, d time.Duration) {
 	case <-timer.C:
 	}
 }
-
-// splitWords splits a command line into words. Quotes and backslashes protect spaces, as in a
-// shell. No other character is special.
-func splitWords(line string) (words []string, err error) {
-	var word []rune
-	var quote rune
-	begun, escaped := false, false
-	for _, c := range line {
-		switch {
-		case escaped:
-			word, escaped = append(word, c), false
-		case c == '\\' && quote != '\'':
-			begun, escaped = true, true
-		case quote != 0 && c == quote:
-			quote = 0
-		case quote == 0 && (c == '\'' || c == '"'):
-			begun, quote = true, c
-		case quote == 0 && strings.ContainsRune(" \t\n", c):
-			if begun {
-				words, word, begun = append(words, string(word)), nil, false
-			}
-		default:
-			word, begun = append(word, c), true
-		}
-	}
-	if quote != 0 || escaped {
-		return nil, errors.New("a quote is not closed")
-	}
-	if begun {
-		words = append(words, string(word))
-	}
-	return words, nil
-}

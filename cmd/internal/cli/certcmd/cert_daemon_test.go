@@ -243,24 +243,6 @@ func TestParseShare(t *testing.T) {
 	}
 }
 
-func TestSplitWords(t *testing.T) {
-	for line, want := range map[string][]string{
-		"":                     nil,
-		"  a  b ":              {"a", "b"},
-		`a 'b  c' "d\"e" f\ g`: {"a", "b  c", `d"e`, "f g"},
-		`'' a''b $x "$(y)"`:    {"", "ab", "$x", "$(y)"},
-	} {
-		if got, err := splitWords(line); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%s: %q, %v", line, got, err)
-		}
-	}
-	for _, line := range []string{`a 'b`, `a "b`, `a \`} {
-		if got, err := splitWords(line); err == nil {
-			t.Errorf("%s: %q", line, got)
-		}
-	}
-}
-
 func TestDaemonRenewsWhenItsCAIsLost(t *testing.T) {
 	const day = 24 * time.Hour
 	u := newUpkeep(t, 30*day, 2.0/3)

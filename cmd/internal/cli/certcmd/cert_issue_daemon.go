@@ -16,7 +16,7 @@ const issueBackoff = 15 * time.Second
 // newIssueDaemon returns the renewer for cert issue --daemon, or nil without that flag.
 func newIssueDaemon(s *cmdutil.Session) (*renewer, error) {
 	if !s.Bool("daemon") {
-		for _, name := range []string{"renew-at", "exec", "exec-shell", "exec-timeout"} {
+		for _, name := range []string{"renew-at", "exec", "exec-timeout"} {
 			if s.IsSet(name) {
 				return nil, cmdutil.Usagef("--%s requires --daemon", name)
 			}

@@ -74,7 +74,6 @@ func newCmdCertIssue() *cmdutil.Command {
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
 			renewAtFlag().DefaultText("2/3"),
 			execFlag(),
-			execShellFlag(),
 			execTimeoutFlag(),
 		}),
 		Mutates:  true,

@@ -56,7 +56,7 @@ func newCmdCertRenew() *cmdutil.Command {
 			such a certificate early only once its chain has stopped verifying, or if its CA has
 			replaced a chain that expires.
 
-			The --exec command runs without a shell. It receives the certificate's path in the
+			The --exec command receives the certificate's path in the
 			environment variable CHANCERY_CERT_FILE. If the --exec command fails, the next 'chancery
 			cert renew' runs it again. With --daemon, the --exec command also runs at startup.`,
 		Examples: []string{
@@ -82,7 +82,6 @@ func newCmdCertRenew() *cmdutil.Command {
 			renewAtFlag().DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
 			execFlag().AllowEmpty(),
-			execShellFlag(),
 			execTimeoutFlag(),
 		},
 		Mutates:  true,
@@ -96,8 +95,11 @@ func renewAtFlag() cmdutil.Flag {
 }
 
 func execFlag() cmdutil.Flag {
-	return cmdutil.String("exec", "run `COMMAND` after each renewal, for example to reload a server")
+	return cmdutil.ExecFlag("run the shell `COMMAND` after each renewal, for example to reload a server")
 }
+
+// hasExec reports whether --exec specifies a command.
+func hasExec(s *cmdutil.Session) bool { return !cmdutil.IsEmpty(s.String("exec")) }
 
 func execTimeoutFlag() cmdutil.Flag {
 	return cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second)
@@ -191,17 +193,13 @@ func newRenewalLoop(s *cmdutil.Session, file string) (*renewer, error) {
 		return nil, cmdutil.Usagef("--exec-timeout must be positive")
 	}
 	out := cmp.Or(s.String("out"), file)
-	words, err := execWords(s)
-	if err != nil {
-		return nil, err
-	}
 	share, err := parseShare(cmp.Or(s.String("renew-at"), "2/3"))
 	if err != nil {
 		return nil, err
 	}
 	r := &renewer{file: file, share: share, now: time.Now, sleep: pause, random: rand.Float64, newID: client.NewRequestID, log: slog.New(slog.NewTextHandler(s.ErrOut, nil))}
 	r.loaded = func(ctx context.Context) error {
-		return cmdutil.RunHook(ctx, words, s.Duration("exec-timeout"), "CHANCERY_CERT_FILE="+out)
+		return cmdutil.RunHook(ctx, s.String("exec"), s.Duration("exec-timeout"), "CHANCERY_CERT_FILE="+out)
 	}
 	return r, nil
 }

@@ -40,7 +40,7 @@ func newCmdCRLFetch() *cmdutil.Command {
 			With --daemon, the command keeps running and installs a new CRL as soon as a node has it.
 			It logs failures and retries them.
 
-			The --exec command runs without a shell, with the file's path in CHANCERY_CRL_FILE. If it
+			The --exec command runs with the file's path in CHANCERY_CRL_FILE. If it
 			fails, the next 'chancery crl fetch' runs it again.
 
 			The exit code is 3 if no server sent CRLs. It is 5 if a required CRL is missing, cannot
@@ -53,8 +53,7 @@ func newCmdCRLFetch() *cmdutil.Command {
 			cmdutil.StringSlice("url", "download CRLs from `URL`").Required(),
 			cmdutil.InputFile("roots", "verify the CRLs with the root certificates in `FILE`").Required(),
 			cmdutil.OutputFile("out", "update the CRLs in `FILE`").Required(),
-			cmdutil.String("exec", "run `COMMAND` after the file has changed, for example to reload a server").AllowEmpty(),
-			execShellFlag(),
+			cmdutil.ExecFlag("run the shell `COMMAND` after the file has changed, for example to reload a server").AllowEmpty(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 			cmdutil.Bool("daemon", "keep running and update the file whenever a CRL changes"),
 			cmdutil.Duration("every", "poll all servers every `DURATION` with --daemon", time.Minute),
@@ -74,10 +73,7 @@ func runCRLFetch(s *cmdutil.Session) error {
 		return err
 	}
 	out := s.String("out")
-	words, err := execWords(s)
 	switch {
-	case err != nil:
-		return err
 	case s.Duration("exec-timeout") <= 0:
 		return cmdutil.Usagef("--exec-timeout must be positive")
 	case s.IsSet("every") && !s.Bool("daemon"):
@@ -92,7 +88,7 @@ func runCRLFetch(s *cmdutil.Session) error {
 		return err
 	}
 	defer updater.Close()
-	f := &crlFetcher{Updater: updater, s: s, out: out, hook: words, mark: reloadMark(out + ".reload")}
+	f := &crlFetcher{Updater: updater, s: s, out: out, hook: s.String("exec"), mark: reloadMark(out + ".reload")}
 	f.URLs, f.Downloader.Roots, f.Write = urls, roots, f.write
 	if s.Bool("daemon") {
 		f.follow()
@@ -124,7 +120,7 @@ type crlFetcher struct {
 	*crlupdate.Updater
 	s    *cmdutil.Session
 	out  string
-	hook []string
+	hook string
 	mark reloadMark
 }
 

@@ -40,7 +40,7 @@ func newCmdSSHRenew() *cmdutil.Command {
 			You cannot renew a user certificate, or one that the cluster has no record of. Issue a new
 			one with 'chancery ssh sign'.
 
-			The --exec command runs without a shell. It receives the certificate's path in the
+			The --exec command receives the certificate's path in the
 			environment variable CHANCERY_CERT_FILE. If the --exec command fails, the next 'chancery
 			ssh renew' runs it again. With --daemon, the --exec command also runs at startup.`,
 		Examples: []string{
@@ -54,7 +54,6 @@ func newCmdSSHRenew() *cmdutil.Command {
 			renewAtFlag().DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
 			execFlag().AllowEmpty(),
-			execShellFlag(),
 			execTimeoutFlag(),
 		},
 		Mutates:  true,

@@ -243,8 +243,7 @@ func newCmdConsumerRun() *cmdutil.Command {
 				DefaultText("the --out path plus .krl"),
 			cmdutil.InputFile("roots", "verify the CRLs with the root certificates in `FILE`; required for CRLs"),
 			cmdutil.StringSlice("url", "download CRLs from `URL`").DefaultText("the key's CRLs on each public address"),
-			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS or CHANCERY_CRL_FILE").
-				Alias("exec-shell").AllowEmpty(),
+			cmdutil.ExecFlag("run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS or CHANCERY_CRL_FILE").AllowEmpty(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 			cmdutil.Duration("every", "check for changes every `DURATION`", 10*time.Second),
 			cmdutil.Bool("once", "update once and exit"),
@@ -372,7 +371,7 @@ func reloadCommand(s *cmdutil.Session, format fileformat.Format) func(context.Co
 		env = "CHANCERY_CRL_FILE="
 	}
 	return func(ctx context.Context) error {
-		if err := cmdutil.RunHook(ctx, []string{"sh", "-c", line}, s.Duration("exec-timeout"), env+s.String("out")); err != nil {
+		if err := cmdutil.RunHook(ctx, line, s.Duration("exec-timeout"), env+s.String("out")); err != nil {
 			return fmt.Errorf("%q: %w", line, err)
 		}
 		return nil
@@ -395,7 +394,7 @@ func runAlgorithmTest(ctx context.Context, line string, test *wire.AlgorithmTest
 			return err
 		}
 	}
-	return cmdutil.RunHookOf(ctx, "--test-exec", []string{"sh", "-c", line}, testTimeout, "CHANCERY_TEST="+dir)
+	return cmdutil.RunHookOf(ctx, "--test-exec", line, testTimeout, "CHANCERY_TEST="+dir)
 }
 
 func instanceFlags() []cmdutil.Flag {
