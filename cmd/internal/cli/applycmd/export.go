@@ -42,7 +42,7 @@ func runExport(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	s.WarnAlways(manifest.ExportWarnings(state))
+	s.Warn(manifest.ExportWarnings(state))
 	doc := manifest.Export(state)
 	if s.Bool("consumers") {
 		doc.AddConsumers(state)

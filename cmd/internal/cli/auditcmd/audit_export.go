@@ -60,7 +60,7 @@ func runAuditExport(s *cmdutil.Session) error {
 	if found.list.Next != "" {
 		found.list.Warnings = append(found.list.Warnings, cmdutil.MoreResults(found.list.Next))
 	}
-	s.WarnAlways(found.list.Warnings)
+	s.Warn(found.list.Warnings)
 	if !isStdout(name) {
 		s.Announce(s.Summary(output.Count(w.count, "audit record") + " to " + name))
 	}

@@ -50,10 +50,10 @@ func followEvents(s *cmdutil.Session, filter []client.Option) error {
 	if err != nil {
 		return err
 	}
-	s.NoTimeout()
+	s.RunUntilStopped()
 	// A stream has no warnings, so request the empty page after the log's end. Watch reports any error.
 	if page, err := c.Events(s.Ctx, "", client.Page(1, fmt.Sprint(int64(math.MaxInt64))), client.Patience(time.Second)); err == nil {
-		s.WarnAlways(page.Warnings)
+		s.Warn(page.Warnings)
 	}
 	for e, err := range c.Watch(s.Ctx, s.String("from"), filter...) {
 		switch {

@@ -90,7 +90,7 @@ func collectHeads(s *cmdutil.Session, size uint64) ([]signedHead, error) {
 			Message: fmt.Sprintf("only %d of %d voters signed the log, so nothing was written; %s", len(heads), len(voters), strings.Join(missing, "; "))}}
 	}
 	for _, reason := range missing {
-		s.WarnAlways([]string{"warning: " + reason})
+		s.Warn([]string{"warning: " + reason})
 	}
 	s.Notef("%d of %d voters signed", len(heads), len(voters))
 	return heads, nil

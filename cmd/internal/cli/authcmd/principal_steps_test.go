@@ -57,7 +57,7 @@ func TestPendingReplaceWarnsAboutKeptNames(t *testing.T) {
 			}
 			clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Status: wire.PendingApproval, Needs: 1})
 		}, "principal add web --replace --request-id "+clitest.RequestID+" -o "+format)
-		if got.Code != cmdutil.ExitPending || strings.Count(got.Stdout+got.Stderr, "keeps its certificate names") != 1 {
+		if got.Code != cmdutil.ExitPending || strings.Count(got.Stderr, "keeps its certificate names") != 1 {
 			t.Errorf("%s: got %+v, want a pending change with one warning about its names", format, got)
 		}
 	}

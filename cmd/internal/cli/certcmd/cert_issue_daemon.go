@@ -29,7 +29,7 @@ func newIssueDaemon(s *cmdutil.Session) (*renewer, error) {
 	if writesPKCS12(s, s.String("out")) {
 		return nil, cmdutil.Usagef("--daemon needs PEM files; for PKCS#12, omit it and then run: chancery cert renew %s --daemon", shell.Quote(s.String("out")))
 	}
-	s.NoTimeout()
+	s.RunUntilStopped()
 	r, err := newRenewer(s, s.String("out"), s.String("key-out"))
 	if err != nil {
 		return nil, err

@@ -27,9 +27,10 @@ import (
 
 func newCmdCertIssue() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:    "issue",
-		Args:    "[NAME] ...",
-		Summary: "generate a private key locally and issue a certificate for it",
+		Name:             "issue",
+		Args:             "[NAME] ...",
+		VerbArgumentHint: "see chancery issuer --help and chancery cert --help; to request a certificate for that name, use --dns {name}",
+		Summary:          "generate a private key locally and issue a certificate for it",
 		Description: `
 			Each NAME is a DNS name or an IP address. The command writes the certificate to NAME.pem
 			and the private key to NAME.key, after the first name. It uses the only issuing CA that
@@ -134,7 +135,7 @@ func issueCert(s *cmdutil.Session) error {
 		return cmdutil.Usagef("--cn cannot be combined with --subject CN=...")
 	}
 	if s.IsSet("cn") && s.String("cn") == "" && !inSubject {
-		s.WarnAlways([]string{"warning: --cn is empty, so the profile chooses the common name, which may be your own name; check for an unset variable"})
+		s.Warn([]string{"warning: --cn is empty, so the profile chooses the common name, which may be your own name; check for an unset variable"})
 	}
 	if _, err := s.Client(); err != nil {
 		return err

@@ -134,7 +134,7 @@ func checkRenewalFormat(s *cmdutil.Session, out string) error {
 // start renews once or, with --daemon, until the session ends.
 func (r *renewer) start(s *cmdutil.Session) error {
 	if s.Bool("daemon") {
-		s.NoTimeout()
+		s.RunUntilStopped()
 		if err := s.FollowMembers(); err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 
 // follow updates the file until it is interrupted. It logs errors and retries at the next poll.
 func (f *crlFetcher) follow() {
-	f.s.NoTimeout()
+	f.s.RunUntilStopped()
 	log := slog.New(slog.NewTextHandler(f.s.ErrOut, nil)).With("file", f.out)
 	f.Warn = func(text string) { log.Warn(text) }
 	install := func(responses []*crlfile.Response) bool {

@@ -81,7 +81,7 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 		return err
 	}
 	if s.Interactive() && !s.Bool("yes") {
-		s.WarnAlways(in.planWarnings)
+		s.Warn(in.planWarnings)
 	}
 	if err := s.Confirm(in.confirmation(), s.Arg(0)); err != nil {
 		return err

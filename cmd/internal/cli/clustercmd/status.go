@@ -54,7 +54,7 @@ func runStatus(s *cmdutil.Session) error {
 }
 
 func watchStatus(s *cmdutil.Session) error {
-	s.NoTimeout()
+	s.RunUntilStopped()
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	for {

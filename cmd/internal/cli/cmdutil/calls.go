@@ -135,7 +135,7 @@ func (s *Session) PrintPage(v output.View, next wire.Text) error {
 
 func (s *Session) noteNextPage(next wire.Text) {
 	if next != "" {
-		s.Notef("%s", MoreResults(next))
+		s.Warn([]string{MoreResults(next)})
 	}
 }
 

@@ -16,6 +16,9 @@ type Command struct {
 	Args string
 	// InsteadOfArgs is the name of a flag with which the command takes no arguments.
 	InsteadOfArgs string
+	// VerbArgumentHint makes the command refuse a first argument such as "list" or "help", which would
+	// otherwise cause a change. It is the hint of that error, and {name} stands for the argument.
+	VerbArgumentHint string
 	// Category is the heading under which the parent's help lists the command.
 	Category Category
 	// Summary is one line that starts with a lowercase verb.
@@ -155,8 +158,8 @@ func (c *Command) execute(ctx *cli.Context) error {
 	}
 	defer s.close()
 	s.Sentence = c.Sentence
-	err = c.Run(s)
-	return s.finishText(s.addContextFileHint(s.addCause(err, c.Mutates || c.Sentence != "")))
+	err = s.addContextFileHint(s.addCause(c.Run(s), c.Mutates || c.Sentence != ""))
+	return s.finishWarnings(s.finishText(err))
 }
 
 func (c *Command) checkArgs(name string, args []string) error {

@@ -41,6 +41,7 @@ type ErrorInfo struct {
 	RequestID string          `json:"request_id,omitempty"`
 	Index     uint64          `json:"index,omitempty"`
 	Operation *wire.Operation `json:"operation,omitempty"`
+	Warnings  []string        `json:"warnings,omitempty"`
 	Exit      int             `json:"exit"`
 }
 
@@ -89,6 +90,7 @@ func describeError(err error) ErrorInfo {
 	}
 	out.Code, out.Message, out.Hint, out.Exit = cmp.Or(own.Code, out.Code), err.Error(), cmp.Or(own.Hint, out.Hint), cmp.Or(own.Exit, out.Exit)
 	out.RequestID, out.Operation = cmp.Or(own.RequestID, out.RequestID), cmp.Or(own.Operation, out.Operation)
+	out.Warnings = MergeWarnings(out.Warnings, own.Warnings)
 	out.Retryable = out.Retryable || own.Retryable
 	return out
 }

@@ -68,6 +68,7 @@ func (p *PagedView) Print(last output.View) error {
 	if err != nil {
 		return fmt.Errorf("write output: %w", err)
 	}
+	p.s.warnOfView(last)
 	return nil
 }
 

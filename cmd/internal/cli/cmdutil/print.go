@@ -43,6 +43,7 @@ func (s *Session) Print(v output.View) error {
 	if err != nil {
 		return fmt.Errorf("write output: %w", err)
 	}
+	s.warnOfView(v)
 	return nil
 }
 

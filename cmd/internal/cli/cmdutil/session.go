@@ -41,6 +41,8 @@ type Session struct {
 	Sentence    Sentence // of the command; one that does several things may replace it
 	Object      string   // replaces the first argument as {name} in the summary of an operation
 	text        textOutput
+	warnings    warningLog
+	requestID   string // of the current selection; see ForEachSelection
 	flags       []Flag
 	identity    []byte       // content of --identity, which may be a pipe
 	aged        atomic.Bool  // the user was told that the answer may be old
@@ -179,7 +181,7 @@ func explainCAFlag(err error, ca string) error {
 
 // RequestID returns the id of a request that is to be repeated, "" for a new request.
 func (s *Session) RequestID() string {
-	return cmp.Or(s.String("request-id"), os.Getenv("CHANCERY_REQUEST_ID"))
+	return cmp.Or(s.requestID, s.String("request-id"), os.Getenv("CHANCERY_REQUEST_ID"))
 }
 
 // ChangeOptions returns the options of a change: its request id, --plan and --break-glass.
@@ -199,13 +201,15 @@ func (s *Session) ChangeOptions(more ...client.Option) []client.Option {
 // Arg returns argument n, "" if it is missing.
 func (s *Session) Arg(n int) string { return s.Args().Get(n) }
 
-// Notef writes a message for people to stderr. With -o json or yaml it writes nothing,
-// because a program that reads stderr expects an error or nothing.
+// Notef writes a message for people to stderr. With -o json or yaml, it writes only warnings.
 func (s *Session) Notef(format string, args ...any) {
-	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
-		return
+	text := fmt.Sprintf(format, args...)
+	switch {
+	case strings.HasPrefix(text, warningPrefix):
+		s.Warn([]string{text})
+	case s.Format != output.FormatJSON && s.Format != output.FormatYAML:
+		s.printNote(output.Info, text)
 	}
-	s.printNote(output.Info, fmt.Sprintf(format, args...))
 }
 
 // Interactive reports whether a person can be asked.
@@ -229,6 +233,7 @@ func (s *Session) Confirm(what, name string) error {
 	if err := s.Flush(); err != nil {
 		return err
 	}
+	s.printHeldWarnings()
 	fmt.Fprintf(s.ErrOut, "%s. Type %q to confirm: ", output.Sanitize(what), output.Sanitize(name))
 	defer s.PauseTimeout()()
 	var typed string

@@ -61,12 +61,15 @@ func (s *Session) Summary(name string) *output.Summary {
 	return &output.Summary{Status: output.Done, Sentence: s.Sentence.Past(name)}
 }
 
-// Announce prints a summary to stderr, in the text format only. It is for commands whose stdout is
+// Announce prints a summary to stderr, or outside the text format only its warnings.
+// It is for commands whose stdout is
 // data or empty. The others set View.Summary.
 func (s *Session) Announce(summary *output.Summary) {
 	if s.text.stderr != nil {
 		_ = s.hold(s.text.stderr, summary) // like Notef, it ignores a closed stderr
+		return
 	}
+	s.Warn(summary.Warnings())
 }
 
 // Receiptf is Notef for a message that a summary replaces. The text format omits it.
@@ -147,6 +150,9 @@ func (s *Session) printNote(status output.Status, text string) {
 		s.text.held.Note(m.Text)
 	default:
 		s.text.held.Warn(m.Text)
+		if s.text.heldOn != s.text.stderr && !s.sharesScreen() {
+			_ = s.text.stderr.PrintMessage(m)
+		}
 	}
 }
 

@@ -288,7 +288,9 @@ func runConsumer(s *cmdutil.Session) error {
 	if err := checkSidecarFlag(s); err != nil {
 		return err
 	}
-	if !s.Bool("once") || probes != nil { // a probe limits its own time
+	if !s.Bool("once") {
+		s.RunUntilStopped()
+	} else if probes != nil { // a probe limits its own time
 		s.NoTimeout()
 	}
 	deferTokenErrors(s)

@@ -75,7 +75,7 @@ func runKeyReassign(s *cmdutil.Session) error {
 	similar := similarOwnerWarnings(keys.Items, from, s.String("to"))
 	keys.Items = slices.DeleteFunc(keys.Items, func(k wire.KeySummary) bool { return k.Owner != from })
 	if len(keys.Items) == 0 {
-		s.WarnAlways(similar)
+		s.Warn(similar)
 		return wire.Errorf(wire.NotFound, "no key that you can read has the owner %q", from).WithHint("chancery key list")
 	}
 	proposals, err := cmdutil.ListAll(s, (*client.Client).Proposals)

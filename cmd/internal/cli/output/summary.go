@@ -37,6 +37,8 @@ type Summary struct {
 	Next Step
 	// Table is an optional view with a header.
 	Table *View
+
+	warnings []string
 }
 
 // A Field is a labeled value, such as a file name.
@@ -83,6 +85,9 @@ func (s *Summary) AddRows(v View) {
 func (s *Summary) Warn(warnings ...string) {
 	for _, text := range warnings {
 		s.add(Message{Status: Warning, Text: text})
+		if text != "" {
+			s.warnings = append(s.warnings, text)
+		}
 	}
 }
 

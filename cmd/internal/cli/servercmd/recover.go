@@ -101,7 +101,7 @@ func runRecover(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	s.WarnAlways(partitionWarnings(plan))
+	s.Warn(partitionWarnings(plan))
 	restoreArchives(s, conf, "", plan)
 	v := recoveryView(plan, s.Format, hasAdminKey(s))
 	v.Summary = recoverySummary(s, plan, v)
