@@ -13,6 +13,8 @@ import (
 type Item struct {
 	Line  int
 	Value string
+	// Rest has the line's other cells that no heading describes, separated by line breaks.
+	Rest string
 }
 
 // List reads a list of values, one on each line or in a column of a table (CSV or TSV). The
@@ -33,6 +35,7 @@ func List(name string, b []byte, columns ...string) ([]Item, error) {
 	r := csv.NewReader(strings.NewReader(s))
 	r.Comma, r.Comment, r.FieldsPerRecord, r.LazyQuotes, r.ReuseRecord = comma, '#', -1, true, true
 	items, column, begun := []Item(nil), 0, false
+	described := 1 // the number of columns with a heading, or the first column
 	for {
 		record, err := r.Read()
 		if errors.Is(err, io.EOF) {
@@ -48,6 +51,7 @@ func List(name string, b []byte, columns ...string) ([]Item, error) {
 			begun = true
 			if i := slices.IndexFunc(record, func(cell string) bool { _, is := Word(cell, columns...); return is }); i >= 0 {
 				column = i
+				described = len(record)
 				continue
 			}
 		}
@@ -58,7 +62,7 @@ func List(name string, b []byte, columns ...string) ([]Item, error) {
 		line, _ := r.FieldPos(0)
 		switch {
 		case value != "":
-			items = append(items, Item{start + line, strings.Clone(value)})
+			items = append(items, Item{Line: start + line, Value: strings.Clone(value), Rest: cellsAfter(record, described)})
 		case !blank(record):
 			return nil, &Error{Name: name, Line: start + line, Cause: fmt.Sprintf("has nothing in column %d, where the values stand", column+1)}
 		}
@@ -67,6 +71,20 @@ func List(name string, b []byte, columns ...string) ([]Item, error) {
 		return nil, &Error{Name: name, Cause: "lists nothing", Remedy: "was it exported whole?"}
 	}
 	return items, nil
+}
+
+// cellsAfter joins the values that follow the first n cells, up to a comment.
+func cellsAfter(record []string, n int) string {
+	var values []string
+	for i, cell := range record {
+		if value := cellValue(cell); i >= n && value != "" {
+			values = append(values, value)
+		}
+		if strings.Contains(cell, "#") {
+			break
+		}
+	}
+	return strings.Join(values, "\n")
 }
 
 // cellValue returns the value in a cell, without comments, spaces, doubled quotes, and the

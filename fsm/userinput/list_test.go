@@ -30,7 +30,7 @@ func TestList(t *testing.T) {
 			t.Errorf("%s: lines %d and %d, want 2 and 3", name, items[0].Line, items[1].Line)
 		}
 	}
-	if items, err := List("f", inUTF16(binary.LittleEndian, "serial\r\naa\r\n", true), "serial"); err != nil || len(items) != 1 || items[0] != (Item{2, "aa"}) {
+	if items, err := List("f", inUTF16(binary.LittleEndian, "serial\r\naa\r\n", true), "serial"); err != nil || len(items) != 1 || items[0] != (Item{Line: 2, Value: "aa"}) {
 		t.Errorf("UTF-16: %v, %v", items, err)
 	}
 }
