@@ -84,7 +84,7 @@ func runAgent(s *cmdutil.Session) error {
 		}
 	}
 	if s.Bool("foreground") {
-		s.NoTimeout()
+		s.RunUntilStopped()
 		if err := s.FollowMembers(); err != nil {
 			return err
 		}
@@ -93,7 +93,7 @@ func runAgent(s *cmdutil.Session) error {
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
-	err := agent.Background(append(os.Args[1:], "--foreground", "--dir", dir), dir, s.Out)
+	err := agent.Background(append(os.Args[1:], "--"+cmdutil.OverridesFlag, "--foreground", "--dir", dir), dir, s.Out)
 	var failed *agent.Failed
 	if errors.As(err, &failed) { // it has said why
 		if _, err := s.ErrOut.Write(failed.Said); err != nil {

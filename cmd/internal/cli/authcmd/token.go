@@ -74,13 +74,13 @@ func newCmdTokenRevoke() *cmdutil.Command {
 		Examples: []string{"chancery token revoke 3f9c2a7be01d4c58", "chancery token revoke 3f9c2a7be01d4c58 --compromised", "chancery token revoke --person carol@example.com"},
 		Flags: []cmdutil.Flag{
 			compromisedFlag(),
-			cmdutil.String("person", "revoke the logins, tokens and certificates of `PERSON`, written NAME, PROVIDER/NAME or PROVIDER/sub/VALUE"),
+			cmdutil.String("person", "revoke the logins, tokens and certificates of `PERSON`, written NAME, PROVIDER/NAME or PROVIDER/sub/VALUE").Selector(),
 			operation.FenceWaitFlag(),
 		},
 		Complete: []cmdutil.Completer{tokenIDs},
 		Mutates:  true,
 		Sentence: "Revoked token {name}",
-		Run:      runTokenRevoke,
+		Run:      cmdutil.ForEachSelection(runTokenRevoke),
 	}
 }
 

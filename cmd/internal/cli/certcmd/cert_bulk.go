@@ -2,14 +2,11 @@ package certcmd
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -58,6 +55,7 @@ type bulk struct {
 
 	serials   map[string][]string // by issuer
 	seen      map[string]bool
+	matches   int // counts a certificate again if several filters match it
 	hasCA     bool
 	awaitsCRL bool // the command stopped waiting for a CRL
 	reason    lifecycle.Reason
@@ -70,6 +68,7 @@ type bulk struct {
 
 // add includes a certificate, or counts the reason why not.
 func (b *bulk) add(c *wire.Certificate) {
+	b.matches++
 	id := c.Issuer + " " + c.Serial
 	if b.seen[id] {
 		return
@@ -129,6 +128,9 @@ func wantsBulk(s *cmdutil.Session) (bool, error) {
 	if named != 1 {
 		return false, cmdutil.Usagef("select certificates in exactly one way: arguments, --file, or filters such as --issuer")
 	}
+	if !filtered && len(s.SelectorValues("issuer")) > 1 {
+		return false, cmdutil.Usagef("--issuer takes one value when serial numbers select the certificates: run the command once per issuer")
+	}
 	return s.NArg() == 0, nil
 }
 
@@ -137,25 +139,56 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	s.NoTimeout()
 	b := &bulk{Plan: s.Bool("plan"), Skipped: map[string]int{}, Issuers: map[string]int{}, Nodes: map[string]int{}, Requesters: map[string]int{}, Profiles: map[string]int{},
 		Sample: []string{}, serials: map[string][]string{}, seen: map[string]bool{}, ended: map[string][]*wire.Certificate{}, reason: in.Reason}
-	var err error
 	b.sparesNodes = s.String("profile") == ""
 	b.spares = b.sparesNodes && !s.Bool("ca-cert")
-	if s.String("file") != "" {
-		err = listedIn(s, c, b)
-	} else {
-		err = filtered(s, c, b)
-	}
+	mistakes, err := selectMany(s, c, b)
 	if err == nil && (s.String("file") != "" || filtersReportKeys(s, b.reason)) {
 		err = selectEnded(s, c, in, b)
-	}
-	if len(b.seen) == 0 {
-		if err = (filterCheck{s, c}).explainSelection(err); err == nil {
-			s.Notef("no certificate matched: there is no unexpired, unrevoked certificate in the selection")
-		}
 	}
 	if err != nil {
 		return err
 	}
+	if len(b.seen) == 0 {
+		if len(mistakes) > 0 {
+			return errors.Join(mistakes...)
+		}
+		s.Notef("no certificate matched: there is no unexpired, unrevoked certificate in the selection")
+	}
+	err = revokeSelected(s, c, in, b)
+	if err == nil && len(mistakes) > 0 && !b.Plan {
+		return fmt.Errorf("revoked %s, but %w", output.Count(b.Revoked, "certificate"), errors.Join(mistakes...))
+	}
+	return errors.Join(err, errors.Join(mistakes...))
+}
+
+// selectMany adds what each value of the files or filters selects. It returns the filters that are
+// refused or misspelled as mistakes, which must not keep the other values from taking effect.
+func selectMany(s *cmdutil.Session, c *client.Client, b *bulk) (mistakes []error, err error) {
+	for range s.Selections {
+		before := b.matches
+		if s.String("file") != "" {
+			if err := listedIn(s, c, b); err != nil {
+				return nil, filterCheck{s, c}.explainSelection(err)
+			}
+			continue
+		}
+		err := filtered(s, c, b)
+		if b.matches == before {
+			err = filterCheck{s, c}.explainSelection(err)
+		}
+		switch {
+		case err == nil:
+		case b.matches > before || cmdutil.DescribeError(err).Exit != cmdutil.ExitRefused:
+			return nil, err
+		case !slices.ContainsFunc(mistakes, func(other error) bool { return other.Error() == err.Error() }):
+			mistakes = append(mistakes, err)
+		}
+	}
+	return mistakes, nil
+}
+
+// revokeSelected confirms and revokes the certificates in b, and prints the result.
+func revokeSelected(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, b *bulk) error {
 	if b.Count == 0 && len(b.Spared) > 0 {
 		const cause = "the selection contains only CA and OCSP responder certificates"
 		if !b.Plan {
@@ -179,7 +212,7 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 			return err
 		}
 	}
-	err = revokeBatches(s, c, in, b)
+	err := revokeBatches(s, c, in, b)
 	return errors.Join(showBulk(s, b), err)
 }
 
@@ -251,27 +284,34 @@ func listedIn(s *cmdutil.Session, c *client.Client, found *bulk) error {
 	if err != nil {
 		return err
 	}
-	progress := s.StartProgress("finding certificates")
-	defer progress.Stop()
-	some := make([]listed, 0, wire.MaxSerials)
-	for chunk := range slices.Chunk(items, wire.MaxSerials) {
-		some = some[:0]
-		for _, item := range chunk {
-			serial, err := parseSerial(item.Value)
+	var all []listed
+	for _, item := range items {
+		texts, err := serialsOnLine(item)
+		if err != nil {
+			return cmdutil.Usagef("line %d of %s: %v", item.Line, file, err)
+		}
+		for _, text := range texts {
+			serial, err := parseSerial(text)
 			l := listed{line: item.Line, serial: serial.String()}
 			if err != nil {
 				l.notOwn = cmdutil.Usagef("line %d of %s: %v", item.Line, file, err)
-				if l.serial = parseImportedSerial(item.Value); l.serial == "" {
+				if l.serial = parseImportedSerial(text); l.serial == "" {
 					return l.notOwn
 				}
 				l.decimal = asDecimal(l.serial)
 			}
-			some = append(some, l)
+			all = append(all, l)
 		}
+	}
+	progress := s.StartProgress("finding certificates")
+	defer progress.Stop()
+	done := 0
+	for some := range slices.Chunk(all, wire.MaxSerials) {
 		if err := lookUp(s, c, found, some); err != nil {
 			return err
 		}
-		progress.Setf("finding certificates: %d of %d", len(found.seen), len(items))
+		done += len(some)
+		progress.Setf("finding certificates: %d of %d", done, len(all))
 	}
 	return nil
 }
@@ -354,7 +394,7 @@ func filtered(s *cmdutil.Session, c *client.Client, b *bulk) error {
 				add(&page.Items[i])
 			}
 			if cursor == "" && status == wire.CertificateUnrevoked {
-				b.Warnings = append(b.Warnings, page.Warnings...)
+				b.Warnings = cmdutil.MergeWarnings(b.Warnings, page.Warnings)
 			}
 			progress.Setf("finding certificates: %d", b.Count)
 			cursor, more = string(page.Next), page.Next != ""
@@ -450,15 +490,7 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 	return errors.Join(waiting, b.earlier.await(s))
 }
 
-// batchID derives the request id of a batch from the command's, so that repeating the command
-// repeats no batch. It also keeps the command's time.
+// batchID returns the request ID of a batch.
 func batchID(base, issuer string, serials []string) (string, error) {
-	id, err := uuid.Parse(base)
-	if err != nil || id.Version() != 7 {
-		return "", cmdutil.Usagef("--request-id %q must be a version 7 UUID", base)
-	}
-	sum := sha256.Sum256([]byte(base + "\n" + issuer + "\n" + strings.Join(serials, "\n")))
-	copy(id[8:], sum[:8])
-	id[8] = id[8]&0x3f | 0x80 // RFC 9562: the variant
-	return id.String(), nil
+	return cmdutil.DeriveRequestID(base, issuer+"\n"+strings.Join(serials, "\n"))
 }

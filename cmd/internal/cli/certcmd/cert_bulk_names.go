@@ -18,11 +18,10 @@ type filterCheck struct {
 }
 
 // explainSelection returns the error of a selection that failed with err or matched nothing.
-// --name is a pattern, which need not match anything.
 func (f filterCheck) explainSelection(err error) error {
 	switch {
 	case err == nil:
-		for _, check := range []func() error{f.issuer, f.requester, f.profile} {
+		for _, check := range []func() error{f.issuer, f.requester, f.profile, f.name, f.person} {
 			if err := check(); err != nil {
 				return err
 			}
@@ -100,7 +99,7 @@ func (f filterCheck) requester() error {
 		return err
 	}
 	if code == wire.Denied {
-		return f.warnOfUnverifiedRequester(name)
+		return f.unknownRequester(name)
 	}
 	principals, err := listNames(f, (*client.Client).Principals, func(p wire.Principal) string { return p.Name })
 	if err != nil {
@@ -109,10 +108,9 @@ func (f filterCheck) requester() error {
 	return unknownName(wire.PrincipalNotFound, "principal", name, principals)
 }
 
-// warnOfUnverifiedRequester is for a caller who may not read principals. It cannot fail the command,
-// because the principal may exist. The suggestion comes from one page of certificates for each of
-// the caller's CAs.
-func (f filterCheck) warnOfUnverifiedRequester(name string) error {
+// unknownRequester is the error for a caller who may not read principals. The suggestion comes from
+// one page of certificates for each of the caller's CAs.
+func (f filterCheck) unknownRequester(name string) error {
 	own, err := f.readableCAs()
 	if err != nil {
 		return err
@@ -127,8 +125,35 @@ func (f filterCheck) warnOfUnverifiedRequester(name string) error {
 			requesters = append(requesters, page.Items[i].Requester)
 		}
 	}
-	f.s.Notef("warning: the cluster has no certificate that %q requested%s", name, cmdutil.DidYouMean(name, requesters))
-	return nil
+	return wire.Errorf(wire.CertificateNotFound, "the cluster has no certificate that %q requested%s", name, cmdutil.DidYouMean(name, requesters)).
+		WithHint("chancery cert list")
+}
+
+// name fails unless a certificate in any state matches --name.
+func (f filterCheck) name() error {
+	pattern := f.s.String("name")
+	if pattern == "" {
+		return nil
+	}
+	owner, issuer := "the cluster", []client.Option(nil)
+	if len(f.s.SelectorValues("issuer")) == 1 {
+		owner, issuer = f.s.String("issuer"), issuerQuery(f.s)
+	}
+	if used, err := f.anyCertificate(wire.QueryName, pattern, issuer...); used || err != nil {
+		return err
+	}
+	return wire.Errorf(wire.CertificateNotFound, "%s has no certificate with a name that matches %q", owner, pattern).WithHint("chancery cert list")
+}
+
+func (f filterCheck) person() error {
+	person := f.s.String("person")
+	if person == "" {
+		return nil
+	}
+	if used, err := f.anyCertificate(wire.QueryPerson, person); used || err != nil {
+		return err
+	}
+	return wire.Errorf(wire.CertificateNotFound, "the cluster has no certificate that the person %q requested", person).WithHint("chancery cert list -o wide")
 }
 
 func (f filterCheck) profile() error {
@@ -147,11 +172,11 @@ func (f filterCheck) profile() error {
 	return unknownName(wire.ProfileNotFound, "profile", name, profiles)
 }
 
-// anyCertificate reports whether a certificate of any status matches one filter.
-func (f filterCheck) anyCertificate(query, value string) (bool, error) {
+// anyCertificate reports whether a certificate of any status matches a filter.
+func (f filterCheck) anyCertificate(query, value string, more ...client.Option) (bool, error) {
 	errFound := errors.New("found")
 	err := client.All(func(opts ...client.Option) (wire.List[wire.Certificate], error) {
-		return f.c.Certificates(f.s.Ctx, append(opts, client.Query(query, value))...)
+		return f.c.Certificates(f.s.Ctx, slices.Concat(opts, more, []client.Option{client.Query(query, value)})...)
 	}, func(wire.Certificate) error { return errFound })
 	if errors.Is(err, errFound) {
 		return true, nil

@@ -65,7 +65,8 @@ func newCmdCertRevoke() *cmdutil.Command {
 		Summary: "revoke certificates",
 		Description: `
 			Select certificates with arguments, with --file, or with filters such as --issuer. Only
-			a revocation with the reason certificateHold can be undone.
+			a revocation with the reason certificateHold can be undone. A repeated filter selects the
+			certificates that match any of its values.
 
 			A revocation also covers the certificate's earlier and later renewals, so that their
 			holder is locked out. To revoke one certificate only, use the reason superseded. After
@@ -96,9 +97,9 @@ func newCmdCertRevoke() *cmdutil.Command {
 			certificates too, add --ca-cert or select them with --profile.
 
 			The command fails if a filter specifies an issuer, requester, node or profile that does
-			not exist, or an issuer or source whose certificates you may not read. Otherwise, it
-			succeeds even if no certificate matches. If you lack the permission to read principals,
-			an unknown requester only causes a warning.`,
+			not exist, a name or person that no certificate has ever had, or an issuer or source
+			whose certificates you may not read. It still revokes what the filter's other values
+			select. It succeeds if the selected certificates are already revoked or have expired.`,
 		Examples: []string{
 			"chancery cert revoke db.pem --reason keyCompromise",
 			"chancery cert revoke --requester web-01 --reason cessationOfOperation --plan",
@@ -110,14 +111,23 @@ func newCmdCertRevoke() *cmdutil.Command {
 			cmdutil.CACertFlag(),
 			operation.CRLWaitFlag(),
 			cmdutil.InputFile("file",
-				"read serial numbers from `FILE` (- for stdin), one per line or in a CSV column named serial").Alias("f"),
+				"read serial numbers from `FILE` (- for stdin), one per line or in a CSV column named serial").Alias("f").Selector(),
 			cmdutil.Bool("all", "select every certificate, or every one that matches the filters that you give"),
 			cmdutil.YesFlag(),
-		}, filterFlags()),
+		}, selectorFlags()),
 		Mutates:  true,
 		Sentence: "Revoked {name}",
 		Run:      revokeCerts,
 	}
+}
+
+// selectorFlags returns the filters in their repeatable form.
+func selectorFlags() []cmdutil.Flag {
+	flags := filterFlags()
+	for i, flag := range flags {
+		flags[i] = flag.Selector()
+	}
+	return flags
 }
 
 func revokeCerts(s *cmdutil.Session) error {

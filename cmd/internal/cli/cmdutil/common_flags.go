@@ -2,6 +2,10 @@ package cmdutil
 
 import "github.com/chancery-project/chancery/fsm/lifecycle"
 
+// OverridesFlag is the name of a global flag. The flags after it replace those before it, so that a
+// service unit can append the user's options to its own.
+const OverridesFlag = "overrides"
+
 // PublicFlag selects the listeners that serve signed statuses.
 func PublicFlag() Flag {
 	return StringSlice("public", "check the revocation status at a node's public `URL`, which needs no credentials").

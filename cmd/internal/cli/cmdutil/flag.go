@@ -38,6 +38,7 @@ type Flag struct {
 	lenient  bool
 
 	resemblesArguments bool
+	selector           bool
 }
 
 type flagKind int
@@ -158,10 +159,15 @@ func (f Flag) TakesValue() bool { return f.kind != kindBool }
 func (f Flag) IsHidden() bool { return f.hidden }
 
 // IsRepeatable reports whether the flag collects several values.
-func (f Flag) IsRepeatable() bool { return f.kind == kindStringSlice || f.kind == kindUint64Slice }
+func (f Flag) IsRepeatable() bool {
+	return f.selector || f.kind == kindStringSlice || f.kind == kindUint64Slice
+}
 
 // IsRequired reports whether the flag must be given.
 func (f Flag) IsRequired() bool { return f.required }
+
+// Values returns the values of an Enum.
+func (f Flag) Values() []string { return f.values }
 
 // Completions returns the values that a shell offers for the flag.
 func (f Flag) Completions() []string {
@@ -258,6 +264,9 @@ func (f Flag) literalDefault() string {
 func (f Flag) build() cli.Flag {
 	// An empty variable counts as unset. urfave/cli would let it replace the default.
 	f.env = slices.DeleteFunc(slices.Clone(f.env), func(name string) bool { return os.Getenv(name) == "" })
+	if f.selector {
+		return &cli.GenericFlag{Name: f.name, Aliases: f.aliases, EnvVars: f.env, Value: &selectorValue{flag: f}}
+	}
 	switch f.kind {
 	case kindStringSlice:
 		return &cli.StringSliceFlag{Name: f.name, Aliases: f.aliases, EnvVars: f.env}

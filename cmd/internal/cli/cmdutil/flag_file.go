@@ -45,7 +45,11 @@ func (s *Session) fileKind(path string) (kind FileKind) {
 		if f.file <= kind {
 			continue
 		}
-		if (f.IsRepeatable() && slices.Contains(s.StringSlice(f.name), path)) || (!f.IsRepeatable() && s.String(f.name) == path) {
+		paths := []string{s.String(f.name)}
+		if f.kind == kindStringSlice {
+			paths = s.StringSlice(f.name)
+		}
+		if slices.Contains(paths, path) {
 			kind = f.file
 		}
 	}

@@ -2,6 +2,7 @@ package cmdutil
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -39,7 +40,7 @@ func checkFlags(c *cli.Context, flags []Flag) error {
 }
 
 func (f Flag) normalize(c *cli.Context) (err error) {
-	if !c.IsSet(f.name) {
+	if !c.IsSet(f.name) || f.selector {
 		return nil
 	}
 	value := c.String(f.name)
@@ -72,6 +73,21 @@ func (f Flag) canonical(typed string) (string, error) {
 		return typed, nil
 	}
 	return "", InvalidValueError(f.name, typed, f.values)
+}
+
+// SameValue reports whether two values of the flag mean the same.
+func (f Flag) SameValue(a, b string) bool {
+	switch f.kind {
+	case kindEnum:
+		x, errX := f.canonical(a)
+		y, errY := f.canonical(b)
+		return a == b || (errX == nil && errY == nil && x == y)
+	case kindBool:
+		x, errX := strconv.ParseBool(a)
+		y, errY := strconv.ParseBool(b)
+		return errX == nil && errY == nil && x == y
+	}
+	return a == b
 }
 
 // InvalidValueError reports a value that a flag does not accept.

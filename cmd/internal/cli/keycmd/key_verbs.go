@@ -304,9 +304,9 @@ func newCmdKeyRevoke() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.RevocationReasonFlag().Required(),
-			cmdutil.Uint64("version", "revoke only version `N`").DefaultText("all versions"),
-			cmdutil.Text("instance", "revoke only the key pair with key ID `KID`; the first 8 characters are enough"),
-			cmdutil.String("node", "revoke only the key pairs on `NODE`").Complete(cmdutil.NodeNames),
+			cmdutil.Uint64("version", "revoke only version `N`").Selector().DefaultText("all versions"),
+			cmdutil.Text("instance", "revoke only the key pair with key ID `KID`; the first 8 characters are enough").Selector(),
+			cmdutil.String("node", "revoke only the key pairs on `NODE`").Selector().Complete(cmdutil.NodeNames),
 			compromisedSinceFlag(),
 			distrustFlag(),
 			confirmFlag(),
@@ -317,7 +317,7 @@ func newCmdKeyRevoke() *cmdutil.Command {
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
 		Sentence: "Revoked {versions} of {name}",
-		Run:      revokeKey,
+		Run:      cmdutil.ForEachSelection(revokeKey),
 	}
 }
 

@@ -179,6 +179,16 @@ func findVerb(group *cmdutil.Command, verb string) *cmdutil.Command {
 	return nil
 }
 
+// isVerb reports whether word selects a command in any group, and is not also the name of a group.
+func isVerb(root *cmdutil.Command, word string) bool {
+	if findGroup(root, word) != "" {
+		return false
+	}
+	return word == "help" || slices.ContainsFunc(root.Subcommands, func(group *cmdutil.Command) bool {
+		return group.Name != "help" && findVerb(group, word) != nil
+	})
+}
+
 // findCommand returns the command with exactly the given path, or nil.
 func findCommand(root *cmdutil.Command, path []string) *cmdutil.Command {
 	c := root

@@ -115,7 +115,8 @@ func (e *optionExpander) findAlias(name, value string) (f *cmdutil.Flag, fixed s
 		return cmdutil.FindFlag(e.flags, flagForSAN(value)), ""
 	}
 	for _, alias := range flagAliases {
-		if !slices.Contains(splitList(alias.from), name) || (alias.command != "" && alias.command != e.name) {
+		applies := (alias.command == "" || alias.command == e.name) && alias.except != e.name
+		if !applies || !slices.Contains(splitList(alias.from), name) {
 			continue
 		}
 		for _, to := range splitList(alias.to) {

@@ -105,6 +105,7 @@ type flagAlias struct {
 	from    string
 	to      string // "name=value" replaces a flag that takes no value
 	command string // the only command to which it applies, or ""
+	except  string // a command in which it would have two readings, or ""
 }
 
 var flagAliases = []flagAlias{
@@ -123,7 +124,8 @@ var flagAliases = []flagAlias{
 	{from: "algorithm, key-type", to: "alg"},
 	{from: "common-name", to: "cn"},
 	{from: "domain, hostname", to: "dns"},
-	{from: "ttl, validity, lifetime, duration, valid-for, expires-in, not-after", to: "ttl, validity"},
+	{from: "ttl", to: "validity", except: "issuer set"},
+	{from: "validity, lifetime, duration, valid-for, expires-in, not-after", to: "ttl, validity"},
 	{from: "expiring, expires-in, expires-within, expiring-within", to: "expires-before"},
 	{from: "machine", to: "instance"},
 	{from: "user, principal", to: "principal, login, requester"},

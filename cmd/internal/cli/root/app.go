@@ -217,5 +217,6 @@ func globalFlags() []cmdutil.Flag {
 		cmdutil.Bool("plan", "preview a change without applying it").Alias("dry-run"),
 		cmdutil.Bool("stale", "accept results that may be out of date; works even without a quorum"),
 		cmdutil.Bool("verbose", "log each request attempt to stderr"),
+		cmdutil.Bool(cmdutil.OverridesFlag, "let the following flags replace earlier ones").Hidden(),
 	}
 }

@@ -60,13 +60,15 @@ type permuter struct {
 	local    []pending
 	args     []string
 
+	overrides bool  // OverridesFlag has been read
 	ambiguous error // reported if the command has several arguments; see Flag.ResemblesArguments
 }
 
 // pending is a flag that is checked once the whole command is known.
 type pending struct {
-	name  string
-	words []string
+	name      string
+	words     []string
+	overrides bool // it follows OverridesFlag
 }
 
 func (p *permuter) word(word string, rest []string) error {
@@ -77,7 +79,7 @@ func (p *permuter) word(word string, rest []string) error {
 	i := slices.IndexFunc(p.commands, func(c *cmdutil.Command) bool { return c.Name == word })
 	if i < 0 && p.name() == "help" { // `help key create` is `key create --help`
 		p.path, p.commands = nil, p.app.Subcommands
-		p.local = append(p.local, pending{"help", []string{"--help"}})
+		p.local = append(p.local, pending{name: "help", words: []string{"--help"}})
 		return p.word(word, rest)
 	}
 	if i < 0 {
@@ -109,7 +111,7 @@ func (p *permuter) name() string {
 func (p *permuter) flag(word string, rest []string) (used int, err error) {
 	name, _, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
 	if isHelp(name) {
-		p.local = append(p.local, pending{"help", []string{"--help"}})
+		p.local = append(p.local, pending{name: "help", words: []string{"--help"}})
 		return 0, nil
 	}
 	f := cmdutil.FindFlag(p.app.Flags, name)
@@ -119,6 +121,10 @@ func (p *permuter) flag(word string, rest []string) (used int, err error) {
 	}
 	if f == nil {
 		return 0, p.unknownFlag("unknown flag "+strings.SplitN(word, "=", 2)[0], name)
+	}
+	if name == cmdutil.OverridesFlag && !hasValue {
+		p.overrides = true
+		return 0, nil
 	}
 	words := []string{word}
 	if !hasValue && f.TakesValue() {
@@ -133,9 +139,9 @@ func (p *permuter) flag(word string, rest []string) (used int, err error) {
 		}
 	}
 	if isGlobal {
-		p.global = append(p.global, pending{name, words})
+		p.global = append(p.global, pending{name, words, p.overrides})
 	} else {
-		p.local = append(p.local, pending{name, words})
+		p.local = append(p.local, pending{name, words, p.overrides})
 	}
 	return used, nil
 }
@@ -173,13 +179,6 @@ func findBelow(commands []*cmdutil.Command, name string) *cmdutil.Flag {
 // join assembles the result.
 func (p *permuter) join(program string) (*commandLine, error) {
 	line := &commandLine{name: p.name(), command: p.command(), advise: p.advise}
-	out := []string{program}
-	for _, g := range p.global {
-		out = append(out, g.words...)
-	}
-	for _, c := range p.path {
-		out = append(out, c.Name)
-	}
 	for _, l := range p.local {
 		if l.name == "help" {
 			line.help = true
@@ -188,7 +187,6 @@ func (p *permuter) join(program string) (*commandLine, error) {
 		if len(p.path) == 0 || cmdutil.FindFlag(p.path[len(p.path)-1].Flags, l.name) == nil {
 			return nil, p.unknownFlag(fmt.Sprintf("chancery %s has no flag --%s", p.name(), l.name), l.name)
 		}
-		out = append(out, l.words...)
 	}
 	if line.name == "" || line.name == "help" {
 		return &commandLine{command: p.app, help: true}, nil
@@ -199,8 +197,30 @@ func (p *permuter) join(program string) (*commandLine, error) {
 	if p.ambiguous != nil && len(p.args) > 1 {
 		return nil, p.advise(p.ambiguous)
 	}
-	line.argv = append(append(out, "--"), p.args...)
+	if err := p.refuseVerb(); err != nil {
+		return nil, err
+	}
+	global, errGlobal := flagWords(p.global, p.app.Flags)
+	local, errLocal := flagWords(p.local, line.command.Flags)
+	if err := cmp.Or(errGlobal, errLocal); err != nil {
+		return nil, err
+	}
+	line.argv = slices.Concat([]string{program}, global, strings.Fields(line.name), local, []string{"--"}, p.args)
 	return line, nil
+}
+
+// refuseVerb refuses a command line such as "issue list", which was probably meant as another command.
+func (p *permuter) refuseVerb() error {
+	hint := p.command().VerbArgumentHint
+	if hint == "" || len(p.args) == 0 || !isVerb(p.app, strings.ToLower(p.args[0])) {
+		return nil
+	}
+	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{
+		Code:    "usage",
+		Message: fmt.Sprintf("%q is a command, so chancery %s does not take it as a name", p.args[0], p.name()),
+		Hint:    strings.ReplaceAll(hint, "{name}", p.args[0]),
+		Exit:    cmdutil.ExitUsage,
+	}}
 }
 
 // checkValues rejects the two results of an unset variable: --node "$UNSET" has an empty value,

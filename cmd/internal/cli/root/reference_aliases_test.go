@@ -45,7 +45,11 @@ func writeAliases(b *strings.Builder) {
 		"`--san` means `--dns`, `--ip`, `--uri` or `--email`, according to its value.")
 	var rows [][]string
 	for _, alias := range flagAliases {
-		rows = append(rows, []string{codeList(alias.from, withDashes), codeList(alias.to, withDashes), inCode(alias.command)})
+		only := inCode(alias.command)
+		if alias.except != "" {
+			only = "commands other than " + inCode(alias.except)
+		}
+		rows = append(rows, []string{codeList(alias.from, withDashes), codeList(alias.to, withDashes), only})
 	}
 	markdownTable(b, []string{"Alias", "Option, whichever the command has", "Only for"}, rows)
 	writeParagraph(b, "These options can supply a command's first argument, as in `sign --key ci`. "+
