@@ -130,6 +130,9 @@ func TestChainLimits(t *testing.T) {
 		"email of a subordinate CA":    {ca: ca{PermittedEmailAddresses: list("corp.test")}, profile: subordinate, names: email("a@eu.corp.test"), refusal: "not permitted"},
 
 		"URI at the host":                {ca: ca{PermittedURIDomains: list("corp.test")}, names: uri("https://corp.test:8443/a")},
+		"URI with a colon in its path":   {ca: ca{PermittedURIDomains: list("corp.test")}, names: uri("https://corp.test/a:b"), warning: "OpenSSL 3.0"},
+		"URI with a query":               {ca: ca{PermittedURIDomains: list("corp.test")}, profile: "uris = ['https://corp.test?x=1']", warning: "OpenSSL 3.0"},
+		"URI with a fragment":            {ca: ca{PermittedURIDomains: list("corp.test")}, profile: "uris = ['https://corp.test#x']", warning: "OpenSSL 3.0"},
 		"URI below the host":             {ca: ca{PermittedURIDomains: list("corp.test")}, names: uri("https://eu.corp.test/a"), refusal: "not permitted"},
 		"URI below the domain":           {ca: ca{PermittedURIDomains: list(".corp.test")}, names: uri("https://eu.corp.test/a")},
 		"URI at the domain":              {ca: ca{PermittedURIDomains: list(".corp.test")}, names: uri("https://corp.test/a"), refusal: "not permitted"},
@@ -179,7 +182,7 @@ func TestChainLimits(t *testing.T) {
 				if got := strings.Join(d.Warnings, "\n"); !strings.Contains(got, tt.warning) || tt.warning == "" && got != "" {
 					t.Errorf("depth %d: got warnings %q, want %q", depth, got, tt.warning)
 				}
-				if depth == 2 {
+				if depth == 2 && tt.warning != "OpenSSL 3.0" { // later versions accept these
 					verifyWithOpenSSL(t, append([]*x509.Certificate{issuer.sign(t, d)}, chain...)...)
 				}
 			}

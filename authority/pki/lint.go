@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -130,6 +131,19 @@ func (ca *CA) verifyAsGo(c *x509.Certificate) error {
 	return err
 }
 
+func permitsOnlySomeURIs(ca *x509.Certificate) bool { return len(ca.PermittedURIDomains) > 0 }
+
+// openSSLMisreadsHost reports whether OpenSSL 3.0 finds another host in u. It takes everything before
+// the first colon, even one in the path, or else before the first slash.
+func openSSLMisreadsHost(u *url.URL) bool {
+	_, rest, _ := strings.Cut(u.String(), "://")
+	host, _, found := strings.Cut(rest, ":")
+	if !found {
+		host, _, _ = strings.Cut(rest, "/")
+	}
+	return host != u.Hostname()
+}
+
 // verifierWarnings reports the common verifiers that reject c although RFC 5280 allows it.
 func (ca *CA) verifierWarnings(c *x509.Certificate) (warnings []string) {
 	if ca.constrained && len(c.EmailAddresses)+len(c.URIs) > 0 {
@@ -139,6 +153,11 @@ func (ca *CA) verifierWarnings(c *x509.Certificate) (warnings []string) {
 			warnings = append(warnings, "Go programs will reject the certificate, because it has a URN and its CA has name constraints")
 		default:
 			warnings = append(warnings, fmt.Sprintf("Go programs will reject the certificate, although its CA's name constraints allow it: %v", err))
+		}
+	}
+	if slices.ContainsFunc(ca.chain, permitsOnlySomeURIs) {
+		if i := slices.IndexFunc(c.URIs, openSSLMisreadsHost); i >= 0 {
+			warnings = append(warnings, fmt.Sprintf("OpenSSL 3.0 will reject the certificate, because it compares more than the host of %s with the CA's name constraints", c.URIs[i]))
 		}
 	}
 	if cn := c.Subject.CommonName; !c.IsCA && ca.forbidsCommonName(cn, c.DNSNames) {
