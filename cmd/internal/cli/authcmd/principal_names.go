@@ -2,6 +2,7 @@ package authcmd
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -182,4 +183,57 @@ func (n *namesChange) issueCommand() string {
 		}
 	}
 	return command
+}
+
+// checkRemoved fails if another profile still permits the principal one of the names that it has lost.
+func (n *namesChange) checkRemoved() error {
+	name := n.principal.Name
+	done := fmt.Sprintf("removed %s from the profile of %s", output.List(principalnames.All(n.names)), name)
+	permitting, err := n.permittingProfiles()
+	if err != nil {
+		return fmt.Errorf("%s, but could not check the other profiles: %w", done, err)
+	}
+	if len(permitting) == 0 {
+		return nil
+	}
+	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{
+		Message: fmt.Sprintf("%s, but it can still get such a certificate with the %s %s", done, output.Plural(len(permitting), "profile", "profiles"), output.List(permitting)),
+		Hint:    "narrow the rule that matches " + name + ": chancery profile show " + shell.Quote(permitting[0]),
+	}}
+}
+
+// permittingProfiles returns the profiles with which the principal can request any of the names.
+func (n *namesChange) permittingProfiles() ([]string, error) {
+	latest := client.Consistency(wire.Linearizable)
+	principal, err := cmdutil.Call(n.s, cmdutil.WithArg((*client.Client).Principal, n.principal.Name), latest)
+	if wire.CodeOf(err) == wire.PrincipalNotFound || (err == nil && principal.RevokedAt != 0) {
+		return nil, nil // a profile outlives its principal
+	}
+	if err != nil {
+		return nil, err
+	}
+	requester := pki.Requester{Name: principal.Name}
+	for _, role := range principal.Roles {
+		grant, err := lifecycle.ParseGrant(role)
+		if err != nil {
+			return nil, err
+		}
+		requester.Roles = append(requester.Roles, grant.Role)
+	}
+	if len(requester.Roles) == 0 {
+		return nil, nil
+	}
+	profiles, err := cmdutil.ListAll(n.s, (*client.Client).Profiles, latest)
+	if err != nil {
+		return nil, err
+	}
+	var permitting []string
+	for _, p := range profiles.Items {
+		profile := pki.Profile{Name: p.Name, Terms: p.Terms}
+		allows := func(text string) bool { return profile.Allows(requester, onlyName(n.names, text)) == nil }
+		if slices.ContainsFunc(principalnames.All(n.names), allows) {
+			permitting = append(permitting, p.Name)
+		}
+	}
+	return permitting, nil
 }

@@ -254,7 +254,13 @@ func (c *principalChange) run() error {
 			return c.stop(append(steps, step{sentence: "Created a token for {name}"}), len(steps), err)
 		}
 	}
-	return c.print(token)
+	if err := c.print(token); err != nil {
+		return err
+	}
+	if c.names != nil && c.principal.Take {
+		return c.names.checkRemoved()
+	}
+	return nil
 }
 
 // send sends a step, and waits for the level in --wait.
