@@ -104,7 +104,8 @@ func loadTrustedKeys(names []string, log *slog.Logger) (*trustedKeys, error) {
 	return t, nil
 }
 
-// reload rereads the files and returns their keys. A file that has become invalid keeps its last keys.
+// reload rereads the files and returns their keys. A file that has become invalid keeps its last keys,
+// but a missing or empty one has none.
 func (t *trustedKeys) reload() keySet {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,9 +121,12 @@ func (t *trustedKeys) reload() keySet {
 	return t.set
 }
 
-// reloadFile reports whether the file has new, valid content.
+// reloadFile reports whether the file's keys may have changed.
 func (t *trustedKeys) reloadFile(file *trustedFile) bool {
 	content, err := readTrustedFile(file.name)
+	if errors.Is(err, os.ErrNotExist) || (err == nil && len(bytes.TrimSpace(content)) == 0) {
+		return t.withdraw(file)
+	}
 	if err != nil {
 		file.content = nil
 		t.logFailure(file, err)
@@ -144,6 +148,16 @@ func (t *trustedKeys) reloadFile(file *trustedFile) bool {
 	file.keys = keys
 	file.failure = ""
 	return true
+}
+
+// withdraw stops trusting the keys of a file that was deleted or emptied, and reports whether it had any.
+func (t *trustedKeys) withdraw(file *trustedFile) bool {
+	hadKeys := len(file.keys) > 0
+	if hadKeys {
+		t.log.Warn("a trusted file was deleted or emptied; its keys are no longer trusted", "file", file.name)
+	}
+	*file = trustedFile{name: file.name}
+	return hadKeys
 }
 
 func (t *trustedKeys) logFailure(file *trustedFile, err error) {

@@ -170,9 +170,7 @@ func TestReload(t *testing.T) {
 		}
 
 		// One unreadable file must not hide a revocation in another.
-		if err := os.Remove(oldFile); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, oldFile, oldPEM[:60])
 		writeFile(t, jwksFile, jwksOf(t, v2))
 		wantKIDs(t, trusted.reload(), "v2", old)
 		if set := trusted.reload(); !set.changedAt.After(first.changedAt) {
@@ -180,15 +178,22 @@ func TestReload(t *testing.T) {
 		}
 		log.wantCount(t, "cannot read a trusted file", 1)
 
-		for _, partial := range []string{"", oldPEM[:40]} {
-			writeFile(t, oldFile, partial)
-			wantKIDs(t, trusted.reload(), "v2", old)
-		}
-		log.wantCount(t, "cannot read a trusted file", 3)
-
 		writeFile(t, oldFile, jwksOf(t))
 		wantKIDs(t, trusted.reload(), "v2")
 		log.wantCount(t, "valid again", 1)
+
+		writeFile(t, oldFile, oldPEM)
+		wantKIDs(t, trusted.reload(), "v2", old)
+		writeFile(t, oldFile, "\n")
+		wantKIDs(t, trusted.reload(), "v2")
+		writeFile(t, oldFile, oldPEM)
+		wantKIDs(t, trusted.reload(), "v2", old)
+		if err := os.Remove(oldFile); err != nil {
+			t.Fatal(err)
+		}
+		wantKIDs(t, trusted.reload(), "v2")
+		wantKIDs(t, trusted.reload(), "v2")
+		log.wantCount(t, "deleted or emptied", 2)
 
 		writeFile(t, jwksFile, jwksOf(t))
 		wantKIDs(t, trusted.reload(), placeholderKID)

@@ -34,7 +34,7 @@ func NewCmdAgent() *cmdutil.Command {
 
 			kube-apiserver accepts the keys in the --trust files, and sees changes within a second.
 			One file must be the JWKS of KEY, which 'chancery consumer run' keeps current. If a file
-			becomes unreadable, its last keys stay trusted. To drop a file, restart the agent without it.
+			is deleted or emptied, its keys are withdrawn. If it becomes unreadable, its last keys stay trusted.
 
 			The agent saves max_ttl in DIR, so choose a directory that survives a reboot. Both programs
 			can then start while the cluster is down or refuses the agent's credential. Existing
