@@ -138,8 +138,11 @@ func (w *world) pathsAbove(k *caKey) (paths []path) {
 	}
 	kept := w.keptRoot(k.issuer)
 	for _, parent := range w.keys {
+		if parent.caName() != k.issuer.Parent {
+			continue
+		}
 		certifies := parent == kept || (kept == nil && parent.inState(lifecycle.Active))
-		if parent.caName() == k.issuer.Parent && certifies && w.mustIssue(parent) {
+		if certifies && w.mustIssue(parent) {
 			paths = append(paths, parent.path())
 		}
 	}
