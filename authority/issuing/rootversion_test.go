@@ -126,3 +126,39 @@ func TestActiveRootVersionCertifiesInFormat9(t *testing.T) {
 	c.rotateAtOnce("corp", nil)
 	c.wantRootVersion("corp", 2)
 }
+
+func TestCALeavesExpiringRootVersion(t *testing.T) {
+	const day = 24 * time.Hour
+	c := newCluster(t)
+	c.importCA("root", externalCA(t, nil, "Old root", func(cert *x509.Certificate) { cert.NotAfter = c.now().Add(400 * day) }), nil)
+	c.createIssuer("corp", "root", lifecycle.Distributed, 0)
+	c.rotateAtOnce("root", nil)
+	c.log.Pass(t, 360*day)
+	c.run(12)
+	c.wantRootVersion("corp", 1)
+	c.log.Pass(t, 20*day)
+	c.run(12)
+	c.wantRootVersion("corp", 2)
+}
+
+// The state must refuse what a node's plan omits.
+func TestEarlierRootVersionIsRefused(t *testing.T) {
+	for name, test := range map[string]struct {
+		format uint64
+		change command.Body
+	}{
+		"format 9":          {format: command.Format9},
+		"retired":           {command.MaxFormat, &command.Revoke{Key: "root", Versions: []uint64{1}, Reason: lifecycle.Superseded}},
+		"no active version": {command.MaxFormat, &command.SuspendVersion{Key: "root", Version: 2, Comment: "test"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newRotatedRoot(t, test.format)
+			if test.change != nil {
+				c.log.Must(t, test.change)
+			}
+			v, node := c.View(), c.nodes[0]
+			task := issuing.Task{Kind: lifecycle.ProfileCA, Issuer: v.Issuer("corp"), Instance: v.Instance("corp", 1, node.id), Parent: c.ca("root")}
+			wantError(t, node.issuing.Do(t.Context(), v, task), "deactivated")
+		})
+	}
+}
