@@ -1,10 +1,13 @@
 package api
 
 import (
+	"encoding/hex"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -20,6 +23,27 @@ func TestLookupHidesWhatCallerMayNotRead(t *testing.T) {
 	hidden, unknown := n.ask("signer", "POST", wire.PathLookup, q), n.ask("signer", "POST", wire.PathLookup, foreign)
 	if len(get[wire.LookupResult](t, hidden).Matches) > 0 || string(hidden.body) != string(unknown.body) {
 		t.Errorf("a signer gets %s for hidden objects, and %s for foreign ones", hidden.body, unknown.body)
+	}
+}
+
+// A signature is verified with an expired certificate too, whereas its key is no longer a credential.
+func TestLookupOfExpiredCertificateOnHold(t *testing.T) {
+	n := start(t)
+	ca, _ := n.rootOn("node2")
+	serial := serialOf(t, n.certifyFor(ca, 1, lifecycle.Hour)[0])
+	n.ledger.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: serial, Reason: lifecycle.CertificateHold}}})
+	n.ledger.Pass(t, 2*time.Hour)
+	cert, err := n.service.View().Certificate(serial)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, q := range map[wire.MatchStatus]wire.Lookup{
+		wire.MatchOnHold:  {Serials: []string{cert.IssuerKID + ":" + serial.String()}},
+		wire.MatchExpired: {Keys: []string{hex.EncodeToString(cert.SPKIHash)}},
+	} {
+		if got := get[wire.LookupResult](t, n.ask("admin", "POST", wire.PathLookup, q)).Matches; len(got) != 1 || got[0].Status != want {
+			t.Errorf("%+v: got %+v, want the status %s", q, got, want)
+		}
 	}
 }
 
