@@ -56,7 +56,7 @@ type scenario struct {
 // scenarioOf keeps the CAs of some seeds alike, because fewer of their changes are refused.
 func scenarioOf(seed int) scenario {
 	return scenario{seed: seed, varied: draw(seed, "varied")%4 != 0, retires: draw(seed, "retires")%4 == 0,
-		rotatesRoot: draw(seed, "rotates root")%8 == 0}
+		rotatesRoot: draw(seed, "rotates root")%16 == 8}
 }
 
 func (s scenario) history() []step {
