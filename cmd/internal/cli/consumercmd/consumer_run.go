@@ -218,7 +218,8 @@ func newCmdConsumerRun() *cmdutil.Command {
 			never changes it.
 
 			Without --format, an existing file keeps its format, and a name such as keys.json or
-			release.pem chooses it. Otherwise an SSH CA gets ssh, a CA gets crl, and any other key jwks.
+			release.pem chooses it. Otherwise the command looks up the key, which needs the token: an SSH
+			CA gets ssh, a CA gets crl, and any other key gets jwks.
 
 			With --once, the exit code is 5 if --roots contains a revoked root, a required CRL is
 			missing or about to expire, or a probe is inconclusive or shows that something revoked is
