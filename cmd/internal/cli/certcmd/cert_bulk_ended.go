@@ -65,6 +65,12 @@ func reportsEach(reason lifecycle.Reason, certs []*wire.Certificate) bool {
 	})
 }
 
+// dismissesEach is reportsEach for expired certificates that are still reported as late.
+func dismissesEach(reason lifecycle.Reason, certs []*wire.Certificate) bool {
+	now := wire.AsTime(time.Now()).Instant()
+	return !slices.ContainsFunc(certs, func(c *wire.Certificate) bool { return !c.Late || !reason.Dismisses(c.NotAfter.Instant(), now) })
+}
+
 // findEffective plans the revocation of certs, and bisects them unless it would change nothing. That
 // takes one request for each batch of a command that is being repeated. It omits a certificate that the
 // caller may not revoke, which would otherwise keep the valid ones from being revoked.
@@ -81,7 +87,7 @@ func findEffective(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 		return nil, nil
 	case err != nil && !refusedForOne:
 		return nil, err
-	case len(certs) == 1, err == nil && reportsEach(in.Reason, certs):
+	case len(certs) == 1, err == nil && (reportsEach(in.Reason, certs) || dismissesEach(in.Reason, certs)):
 		return certs, nil
 	}
 	first, err := findEffective(s, c, in, certs[:len(certs)/2])
