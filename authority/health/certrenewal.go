@@ -115,10 +115,16 @@ func (v *Validity) RenewalOfImported(id lifecycle.UntrackedID, row *lifecycle.Ce
 		return CertificateRenewal{}, err
 	}
 	s, err := all.ofImported(id, row)
+	replaced := s.successor != nil
+	if err == nil && !replaced && !hasAltNames(row) {
+		var byKey succession
+		byKey, err = all.ofImportedByKey(id, row)
+		replaced = byKey.successor != nil
+	}
 	if err != nil {
 		return CertificateRenewal{}, err
 	}
-	if s.successor != nil {
+	if replaced {
 		return CertificateRenewal{Replaced: true}, v.Err()
 	}
 	r := v.unreplaced(row, false)

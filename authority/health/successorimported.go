@@ -14,6 +14,9 @@ import (
 // it. The matcher therefore pairs the cluster's own certificates first, and then lets each resulting series
 // of renewals replace one imported certificate.
 
+// maxSameKey bounds the certificates that a search for a successor with the same key compares.
+const maxSameKey = 16
+
 // importedNames finds imported certificates by name, for which the state has no index. It never changes.
 type importedNames struct {
 	version string
@@ -73,10 +76,43 @@ func (n *importedNames) addCA(v *state.View, ca *lifecycle.CACert) error {
 func comparedRow(row *lifecycle.Certificate) *lifecycle.Certificate {
 	compared := *row
 	compared.Index = 0 // the order of the imports says nothing about that of issuance
-	if len(row.DNS)+len(row.IPs)+len(row.URIs)+len(row.Emails)+len(row.UPNs) > 0 {
+	if hasAltNames(row) {
 		compared.Subject = "" // verifiers ignore the common name, and a renewal may change it
 	}
 	return &compared
+}
+
+func hasAltNames(c *lifecycle.Certificate) bool {
+	return len(c.DNS)+len(c.IPs)+len(c.URIs)+len(c.Emails)+len(c.UPNs) > 0
+}
+
+// ofImportedByKey compares an imported certificate without alternative names to those that have its key.
+// Its common name may be a mere label, such as "server", which a successor replaces with real names.
+func (s *successions) ofImportedByKey(id lifecycle.UntrackedID, row *lifecycle.Certificate) (succession, error) {
+	view := s.validity.cluster.View
+	page, err := view.FindCertificates(state.CertQuery{SPKIHash: row.SPKIHash, From: s.validity.End(row), Limit: maxSameKey})
+	if err != nil {
+		return succession{}, err
+	}
+	certs := slices.DeleteFunc(page.Certificates, func(cert *lifecycle.Certificate) bool { return !takesPartInRenewals(cert) })
+	sameKey, err := view.ImportedWithKey(row.SPKIHash, maxSameKey)
+	if err != nil {
+		return succession{}, err
+	}
+	ids := []lifecycle.UntrackedID{id}
+	for _, other := range sameKey {
+		if other.NotAfter > row.NotAfter {
+			ids = append(ids, other.ID)
+		}
+	}
+	imported, err := importedMembers(view, ids)
+	if err != nil {
+		return succession{}, err
+	}
+	for _, c := range imported {
+		c.Subject = ""
+	}
+	return matchSuccessors(s.validity, certs, imported, s.archive).importedResult()[id], nil
 }
 
 // importedMembers reads imported certificates for the matcher. It omits those that were revoked before
