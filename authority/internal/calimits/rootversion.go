@@ -29,7 +29,7 @@ func CertifyingVersion(v *state.View, is *lifecycle.Issuer, have *lifecycle.CACe
 	if current == nil {
 		return parent.Active
 	}
-	root := v.Version(is.Parent, max(v.CACertByKID(current.ParentKID).Version, is.RootVersion))
+	root := v.Version(is.Parent, max(v.CurrentLink(current).Parent().Version, is.RootVersion))
 	holders := rootHolders(v, root, now)
 	signs := func(i *lifecycle.Instance) bool { return i.MayCertifyCAs(root) && v.Node(i.Node).Signs() }
 	if slices.ContainsFunc(holders, signs) {
@@ -48,7 +48,7 @@ func CertifyingVersion(v *state.View, is *lifecycle.Issuer, have *lifecycle.CACe
 // signed no unexpired one.
 func currentCertificate(v *state.View, is *lifecycle.Issuer, have *lifecycle.CACert, now lifecycle.Instant) *lifecycle.CACert {
 	signed := slices.DeleteFunc(v.CACerts(is.Name), func(ca *lifecycle.CACert) bool {
-		signer := v.CACertByKID(ca.ParentKID)
+		signer := v.CurrentLink(ca).Parent()
 		return signer == nil || signer.Issuer != is.Parent || now > ca.NotAfter
 	})
 	var found *lifecycle.CACert
