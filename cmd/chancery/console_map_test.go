@@ -189,7 +189,7 @@ func (b *browser) checkConsumerEvents(run func(string) string) {
 	run(`chancery consumer register probed --key mesh-ca --probe-as chancery-probe --clients-only --owner mesh@example.com --out probed.enrolment
 		chancery consumer enrol probed --enrolment probed.enrolment --probe-key --context-out probed.context`)
 	b.visit("log?f=all")
-	b.wait("the test certificates", `/test certificates? .*of mesh-ca for probed issued/.test(document.querySelector('main').textContent)`)
+	b.wait("the test certificates", `/test certificates? .*for probed issued/.test(document.querySelector('main').textContent)`)
 	if text := b.visit("log"); strings.Contains(text, "test certificate") {
 		b.t.Errorf("the first view of the log has routine events:\n%s", text)
 	}

@@ -259,7 +259,7 @@ func (b *browser) follow(env []string, dir string) {
 // checkLostRoot reads the pages while n3, the root's only holder, is down.
 func (b *browser) checkLostRoot(env []string) {
 	b.t.Helper()
-	shell(b.t, env, `chancery key revoke corp --node n2 --reason keyCompromise`)
+	shell(b.t, env, `chancery key revoke corp --node n2 --reason keyCompromise --wait fenced`)
 	b.wait("the unpublished revocation", `status.problems.some(p => p.code === 'revocation_unpublished')`)
 	for page, want := range map[string]string{
 		"overview": "A revocation is on no CRL.", "keys": "cannot sign", "keys/corp-root": "no node can sign with it",
