@@ -204,12 +204,11 @@ func (b *browser) checkConsumerEvents(run func(string) string) {
 func (b *browser) checkRevokedCA(run func(string) string) {
 	b.t.Helper()
 	serial := run(`openssl x509 -in www.web.pem -noout -serial | cut -d= -f2 | tr A-F a-f`)
-	status := run(`chancery cert status www.web.pem -o json | jq -r .status`)
-	if text := b.shows("certificates/"+serial, "Status "+status, "Its CA web-ca was revoked", "Who still accepts it?"); strings.Contains(text, "cert renew") {
+	if text := b.shows("certificates/"+serial, "Status unverifiable", "A CA in its chain was revoked", "Who still accepts it?"); strings.Contains(text, "cert renew") {
 		b.t.Errorf("the page suggests a renewal that would fail:\n%s", text)
 	}
 	b.shows("certificates?f=good&issuer=web-ca", "0 good certificates")
-	b.shows("search?q=www.web", "www.web.test certificate, "+status)
+	b.shows("search?q=www.web", "www.web.test certificate, unverifiable")
 }
 
 func (b *browser) checkTeamLead(hiddenKID string) {

@@ -117,14 +117,15 @@ async function acceptanceOf(c) {
   const { value: report, failure } = await attempt(may, 'reports/revocations?certificate=' + address(c.serial));
   if (!report?.items.length) return h('div', { class: 'ask' }, answerCard(question, unknownAnswer(failure || 'The node has no record of this revocation that you may read.')));
   const details = 'chancery report revocations --cert ' + quoted(c.serial) + ' --verifiers';
-  const ofCA = r => !r.serial && h('p', { class: 'after' }, 'Its CA ', a('revocations/' + address(r.key, r.index), r.key), ' was revoked ', revocationText(r));
+  const ofCA = r => !r.serial && h('p', { class: 'after' }, b('A CA in its chain was ', revocationVerb(r)), ' ', revocationText(r));
   return [report.items.map(r => [ofCA(r), h('div', { class: 'ask' }, answerCard(question, holdoutAnswer(r))), eachMachine(r, details)]), notices(report)];
 }
 
+const revocationVerb = r => r.reason === 'certificateHold' ? 'put on hold' : 'revoked';
 const revocationText = r => [at(r.at), ' by ', r.by, ', for ', r.reason, r.comment && [': “', r.comment, '”'], '.'];
 
 function certificateSummary(c) {
-  if (c.revocation) return [c.revocation.reason === 'certificateHold' ? 'Put on hold ' : 'Revoked ', revocationText(c.revocation)];
+  if (c.revocation) return [capital(revocationVerb(c.revocation)), ' ', revocationText(c.revocation)];
   const isOver = Date.parse(endOf(c)) <= now();
   const verb = c.deadline ? ['Stops verifying ', 'Stopped verifying '] : ['Expires ', 'Expired '];
   return [verb[Number(isOver)], at(endOf(c)), c.deadline && [', because ', timed(c.deadline.detail)], '. ',
