@@ -93,7 +93,7 @@ type NodeStatus struct {
 	Status        lifecycle.NodeStatus `json:"status"`
 	Roles         []string             `json:"roles"`
 	APIAddr       string               `json:"api_addr,omitempty"` // host and port; older nodes omit it
-	State         string               `json:"state"` // leader, follower, candidate, unreachable
+	State         string               `json:"state"`              // leader, follower, candidate, unreachable
 	Version       string               `json:"version"`
 	AppliedIndex  uint64               `json:"applied_index"`
 	StalenessMS   *int64               `json:"staleness_ms"`
