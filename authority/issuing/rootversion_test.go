@@ -97,6 +97,21 @@ func TestCALeavesUnusableRootVersion(t *testing.T) {
 	}
 }
 
+func TestDeactivatedRootVersionNeverSignsAgain(t *testing.T) {
+	c := newCluster(t)
+	c.createIssuer("root", "", lifecycle.Singleton, 1)
+	c.createIssuer("corp", "root", lifecycle.Distributed, 0)
+	c.log.Must(t, &command.DeactivateVersion{Key: "root", Version: 1, Comment: "test"})
+	c.log.Pass(t, time.Minute)
+	c.rotateAtOnce("root", &authority.SharingSpec{NoEscrow: true})
+
+	v, node := c.View(), c.nodes[0]
+	task := issuing.Task{Kind: lifecycle.ProfileCA, Issuer: v.Issuer("corp"), Instance: v.Instance("corp", 1, node.id), Parent: c.ca("root")}
+	wantError(t, node.issuing.Do(t.Context(), v, task), "deactivated")
+	c.rotateAtOnce("corp", nil)
+	c.wantRootVersion("corp", 2)
+}
+
 func TestCAWaitsForSuspendedRootVersion(t *testing.T) {
 	c := newRotatedRoot(t, command.MaxFormat)
 	c.log.Must(t, &command.SuspendVersion{Key: "root", Version: 1, Comment: "test"})

@@ -34,8 +34,13 @@ func noCACertificate(v *state.View, id lifecycle.KeyID) error {
 			return authority.Refuse(state.KeyRevoked, "chancery status reports what "+string(revoked.CA.Issuer)+" needs",
 				"%s cannot get a CA certificate: %s, a CA in its chain, was revoked or put on hold at %s", id, revoked.CA.Issuer, revoked.At)
 		}
-		if nodes := signersOf(v, is.Parent, calimits.CertifyingVersion(v, is, nil, v.Clock())); len(nodes) > 0 {
+		version := calimits.CertifyingVersion(v, is, nil, v.Clock())
+		if nodes := signersOf(v, is.Parent, version); len(nodes) > 0 {
 			next, from = "chancery status", ": "+string(is.Parent)+" signs it, on "+strings.Join(nodes, " or ")+", which has to be up"
+		}
+		if version < activeVersion(v, is.Parent) {
+			next = fmt.Sprintf("it waits for version %d of %s; once verifiers trust the active version, run: chancery issuer move %s --parent %s",
+				version, is.Parent, id, is.Parent)
 		}
 	}
 	return &authority.Refusal{Code: state.NoCACertificate, Hint: next, RetryAfter: retryAfter,

@@ -188,7 +188,7 @@ func (x *tx) allows(u Use, v *lifecycle.Version, i *lifecycle.Instance) (version
 		return v.MayIntroduce(), i != nil && i.MayIntroduce(v)
 	case ForOwnCA:
 		rootSigns := x.Key(v.Key).Active != 0 // suspending or deactivating the active version stops the whole root
-		return rootSigns && v.MayCertifyCAs(), i != nil && i.MayCertifyCAs(v)
+		return rootSigns && v.MayCertifyCAs() && !x.DeactivatedByRequest(v), i != nil && i.MayCertifyCAs(v)
 	case ForNode:
 		early := v.State == lifecycle.PreActivation && x.Cluster().Format < command.Format4
 		return v.MayUphold() && !early, i != nil && i.MayUphold(v) && !x.LeavesCRLsToOthers(i, v)

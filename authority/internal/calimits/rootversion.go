@@ -30,6 +30,9 @@ func CertifyingVersion(v *state.View, is *lifecycle.Issuer, have *lifecycle.CACe
 		return parent.Active
 	}
 	root := v.Version(is.Parent, max(v.CurrentLink(current).Parent().Version, is.RootVersion))
+	if v.DeactivatedByRequest(root) {
+		return parent.Active
+	}
 	holders := rootHolders(v, root, now)
 	signs := func(i *lifecycle.Instance) bool { return i.MayCertifyCAs(root) && v.Node(i.Node).Signs() }
 	if slices.ContainsFunc(holders, signs) {
