@@ -23,6 +23,11 @@ func (p *Profile) AllowsClient(r Requester, cn string, n Names) error {
 	if err != nil {
 		return err
 	}
+	for _, e := range p.Terms.Extensions {
+		if _, err := r.expandExtension(e); err != nil {
+			return err
+		}
+	}
 	given := fixed.commonName()
 	if given == "" {
 		if given, err = commonName(Order{Request: &Request{CommonName: cn}, Requester: r, Profile: p}, &names); err != nil {
