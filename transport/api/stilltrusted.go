@@ -17,7 +17,7 @@ func (c *call) trustedRevocations(found []health.TrustedRevocation) (out []wire.
 		}
 		if serial, isOwn := lifecycle.SerialOf(r.Serial.Bytes()); isOwn {
 			// Without its record, the serial number still identifies the certificate.
-			if row, err := c.snap.Certificate(serial); err == nil && row != nil {
+			if row, err := c.snap.Certificate(serial); err == nil && row != nil && row.Issuer == r.Key {
 				w.Name = nameOf(row)
 			}
 		}
