@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"path"
+	"slices"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -26,7 +28,14 @@ func (c *Client) RenewCertificate(ctx context.Context, serial string, r wire.Ren
 // unknown serial numbers. To select certificates for a revocation, use the state
 // wire.CertificateUnrevoked: wire.Good omits those whose chain fails, perhaps only for a while.
 func (c *Client) Certificates(ctx context.Context, opts ...Option) (wire.List[wire.Certificate], error) {
-	return list[wire.Certificate](ctx, c, wire.PathCertificates, append([]Option{declareFormat}, opts...))
+	page, err := list[wire.Certificate](ctx, c, wire.PathCertificates, append([]Option{declareFormat}, opts...))
+	state := newCall(http.MethodGet, wire.PathCertificates, opts).query.Get(wire.QueryState)
+	if state != wire.CertificateUnrevoked || wire.CodeOf(err) != wire.Invalid {
+		return page, err
+	}
+	// During a rolling upgrade, a node may not know that state. Every node selects the same
+	// certificates for wire.Good if the request declares no format.
+	return list[wire.Certificate](ctx, c, wire.PathCertificates, append(slices.Clip(opts), Query(wire.QueryState, wire.Good)))
 }
 
 // Certificate returns one certificate. The serial number can have any usual spelling.

@@ -17,6 +17,11 @@ import (
 // personBatch is the number of certificates that one response describes.
 const personBatch = 100
 
+// preparePersonRevocation returns the first request of revokePerson.
+func preparePersonRevocation(s *cmdutil.Session) (cmdutil.Request[*wire.Operation], error) {
+	return revokeSources(lifecycle.FromPerson.Of(s.String("person"))), nil
+}
+
 // revokePerson revokes all that a person holds. It selects the certificates after the fence, because
 // the person can request more until then.
 func revokePerson(s *cmdutil.Session, person string) error {
@@ -93,7 +98,7 @@ func selectCertificatesOf(s *cmdutil.Session, person string, report *wire.Operat
 	serials := map[string][]string{}
 	for _, status := range []string{wire.CertificateUnrevoked, wire.CertificateOnHold} {
 		for cursor, more := "", true; more; {
-			page, err := cmdutil.CertificatesInState(s.Ctx, s.Conn, status, client.Query(wire.QueryPerson, person), client.Page(wire.MaxListLimit, cursor))
+			page, err := s.Conn.Certificates(s.Ctx, client.Query(wire.QueryState, status), client.Query(wire.QueryPerson, person), client.Page(wire.MaxListLimit, cursor))
 			if err != nil {
 				return nil, err
 			}

@@ -13,7 +13,6 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -156,32 +155,34 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	}
 	err = revokeSelected(s, c, in, b)
 	if err == nil && len(mistakes) > 0 && !b.Plan {
-		return fmt.Errorf("revoked %s, but %w", output.Count(b.Revoked, "certificate"), errors.Join(mistakes...))
+		return fmt.Errorf("revoked %s, but the selection is incomplete: %w", output.Count(b.Revoked, "certificate"), errors.Join(mistakes...))
 	}
 	return errors.Join(err, errors.Join(mistakes...))
 }
 
-// selectMany adds what each value of the files or filters selects. It returns the filters that are
-// refused or misspelled as mistakes, which must not keep the other values from taking effect.
+// selectMany adds what each value of the files or filters selects. It returns those that are refused
+// or misspelled as mistakes, which must not keep the other values from taking effect.
 func selectMany(s *cmdutil.Session, c *client.Client, b *bulk) (mistakes []error, err error) {
-	for range s.Selections {
+	for typed := range s.Selections {
 		before := b.matches
+		var mistake error
 		if s.String("file") != "" {
-			if err := listedIn(s, c, b); err != nil {
-				return nil, filterCheck{s, c}.explainSelection(err)
-			}
-			continue
+			mistake, err = selectListed(s, c, b)
+		} else {
+			err = filtered(s, c, b)
 		}
-		err := filtered(s, c, b)
 		if b.matches == before {
 			err = filterCheck{s, c}.explainSelection(err)
 		}
-		switch {
-		case err == nil:
-		case b.matches > before || cmdutil.DescribeError(err).Exit != cmdutil.ExitRefused:
+		if err != nil && (b.matches > before || !isRefusal(err)) {
 			return nil, err
-		case !slices.ContainsFunc(mistakes, func(other error) bool { return other.Error() == err.Error() }):
-			mistakes = append(mistakes, err)
+		}
+		mistake = cmp.Or(err, mistake)
+		if mistake != nil && typed != "" {
+			mistake = fmt.Errorf("%s: %w", typed, mistake)
+		}
+		if mistake != nil {
+			mistakes = append(mistakes, mistake)
 		}
 	}
 	return mistakes, nil
@@ -272,99 +273,6 @@ func countOf(s *cmdutil.Session, n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// listedIn looks up the certificates that a file lists. If one serial number is unknown, it
-// refuses the whole file, which may belong to another cluster.
-func listedIn(s *cmdutil.Session, c *client.Client, found *bulk) error {
-	file := s.String("file")
-	b, err := s.ReadFile(file, maxSerialFile)
-	if err != nil {
-		return err
-	}
-	items, err := userinput.List(file, b, "serial", "serial number")
-	if err != nil {
-		return err
-	}
-	var all []listed
-	for _, item := range items {
-		texts, err := serialsOnLine(item)
-		if err != nil {
-			return cmdutil.Usagef("line %d of %s: %v", item.Line, file, err)
-		}
-		for _, text := range texts {
-			serial, err := parseSerial(text)
-			l := listed{line: item.Line, serial: serial.String()}
-			if err != nil {
-				l.notOwn = cmdutil.Usagef("line %d of %s: %v", item.Line, file, err)
-				if l.serial = parseImportedSerial(text); l.serial == "" {
-					return l.notOwn
-				}
-				l.decimal = asDecimal(l.serial)
-			}
-			all = append(all, l)
-		}
-	}
-	progress := s.StartProgress("finding certificates")
-	defer progress.Stop()
-	done := 0
-	for some := range slices.Chunk(all, wire.MaxSerials) {
-		if err := lookUp(s, c, found, some); err != nil {
-			return err
-		}
-		done += len(some)
-		progress.Setf("finding certificates: %d of %d", done, len(all))
-	}
-	return nil
-}
-
-// listed is a serial number and its line in the file.
-type listed struct {
-	line    int
-	serial  string
-	decimal string // the serial number if the line is decimal; "" = it cannot be
-	notOwn  error  // why the cluster cannot have issued it; the error unless it was imported
-}
-
-// lookUp asks the cluster for the certificates of some lines and adds them.
-func lookUp(s *cmdutil.Session, c *client.Client, b *bulk, some []listed) error {
-	serials := make([]string, len(some))
-	for i, l := range some {
-		serials[i] = l.serial
-	}
-	page, err := c.Certificates(s.Ctx, client.Query(wire.QuerySerials, strings.Join(serials, ",")))
-	if i := slices.IndexFunc(some, func(l listed) bool { return l.notOwn != nil }); i >= 0 && wire.CodeOf(err) == wire.Invalid {
-		return some[i].notOwn // the cluster has no imported CA
-	}
-	if err != nil {
-		return err
-	}
-	rows := map[string][]*wire.Certificate{}
-	for i, row := range page.Items {
-		sameIssuer := func(other *wire.Certificate) bool { return other.Issuer == row.Issuer }
-		if cmp.Or(s.String("issuer"), row.Issuer) == row.Issuer && !slices.ContainsFunc(rows[row.Serial], sameIssuer) {
-			rows[row.Serial] = append(rows[row.Serial], &page.Items[i])
-		}
-	}
-	for _, l := range some {
-		found := rows[l.serial] // imported certificates come last
-		switch {
-		case len(found) > 1 && found[0].Imported:
-			return cmdutil.Usagef("line %d of %s: both %s and %s have a certificate with the serial %s: add --issuer NAME",
-				l.line, s.String("file"), found[0].Issuer, found[1].Issuer, l.serial)
-		case len(found) == 0 && l.notOwn != nil && l.decimal != "":
-			if err := lookUp(s, c, b, []listed{{line: l.line, serial: l.decimal, notOwn: l.notOwn}}); err != nil {
-				return err
-			}
-			continue
-		case len(found) == 0 && l.notOwn != nil:
-			return fmt.Errorf("%w, and no imported certificate has it", l.notOwn)
-		case len(found) == 0:
-			return fmt.Errorf("line %d of %s: %w", l.line, s.String("file"), wire.Errorf(wire.CertificateNotFound, "no certificate has the serial %s", l.serial).WithHint("chancery cert list"))
-		}
-		b.add(found[0])
-	}
-	return nil
-}
-
 // filtered looks up the certificates that match the filters, page by page.
 func filtered(s *cmdutil.Session, c *client.Client, b *bulk) error {
 	opts, err := s.Filters()
@@ -386,7 +294,7 @@ func filtered(s *cmdutil.Session, c *client.Client, b *bulk) error {
 			add = b.addUnreported
 		}
 		for cursor, more := "", true; more; {
-			page, err := cmdutil.CertificatesInState(s.Ctx, c, status, append(slices.Clip(query), client.Page(wire.MaxListLimit, cursor))...)
+			page, err := c.Certificates(s.Ctx, append(slices.Clip(query), client.Query(wire.QueryState, status), client.Page(wire.MaxListLimit, cursor))...)
 			if err != nil {
 				return err
 			}

@@ -66,7 +66,7 @@ func (f filterCheck) checkReadsCertificatesOf(issuer string) error {
 	if len(who.requester(issuer).Roles) > 0 || f.s.String("requester") == who.Principal {
 		return nil
 	}
-	return wire.Errorf(wire.Denied, "nothing was revoked: %s has no role on %s, and cannot search its certificates", who.Principal, issuer).
+	return wire.Errorf(wire.Denied, "%s has no role on %s, and cannot search its certificates", who.Principal, issuer).
 		WithHint("ask an admin or operator of %s to revoke them", issuer)
 }
 

@@ -1,53 +1,68 @@
 package certcmd
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
-var errAmbiguousLine = errors.New("cannot tell which of its values are serial numbers: write one on each line, or add a heading row with a column named serial")
+// A lineRole says why a value in a line of --file may be a serial number.
+type lineRole int
 
-// serialsOnLine returns the serial numbers in a line of --file. The first value is always one. The others
-// are either further serial numbers, or the other columns of a table without a heading.
-func serialsOnLine(item userinput.Item) ([]string, error) {
-	values := splitSerials(item.Value)
+const (
+	// firstValue is always a serial number. If it is unknown, the file is refused.
+	firstValue lineRole = iota
+	// furtherSerial stands in a line that has only serial numbers, so it is revoked too.
+	furtherSerial
+	// otherColumn may be a port, or the serial number of a successor. It is never revoked, but if a
+	// certificate has that serial number, the command reports it.
+	otherColumn
+)
+
+// A lineValue is a value in a line of --file.
+type lineValue struct {
+	text string
+	role lineRole
+}
+
+// valuesOnLine returns the values in a line of --file that are or could be serial numbers.
+func valuesOnLine(item userinput.Item) []lineValue {
+	cells := splitSerials(item.Value)
 	for cell := range strings.SplitSeq(item.Rest, "\n") {
 		if cell != "" {
-			values = append(values, splitSerials(cell)...)
+			cells = append(cells, splitSerials(cell)...)
 		}
 	}
-	first, others := values[0], values[1:]
-	isSerial := resemblesOwnSerial
-	if !isOwnSerial(first) {
-		isSerial = isLongSerial
-	}
-	switch {
-	case every(others, isSerial):
-		return values, nil
-	case !isLongSerial(first) && every(values, isHex): // a CA that counts, or a column of numbers
-		if every(others, func(v string) bool { return len(v) == len(first) }) {
-			return values, nil
+	values := []lineValue{{cells[0], firstValue}}
+	onlySerials := allResembleSerials(cells[1:])
+	for _, cell := range cells[1:] {
+		switch {
+		case onlySerials:
+			values = append(values, lineValue{cell, furtherSerial})
+		case isOwnSerial(cell) || parseImportedSerial(cell) != "":
+			values = append(values, lineValue{cell, otherColumn})
+		default:
+			for _, word := range serialWords(cell) {
+				if isOwnSerial(word) {
+					values = append(values, lineValue{word, otherColumn})
+				}
+			}
 		}
-		return nil, errAmbiguousLine
-	case slices.ContainsFunc(others, isSerial), slices.ContainsFunc(serialWords(item.Rest), isOwnSerial):
-		return nil, errAmbiguousLine
 	}
-	return values[:1], nil
+	return values
 }
 
 // splitSerials splits a cell that consists of several serial numbers, and returns any other cell whole.
 func splitSerials(cell string) []string {
-	if words := serialWords(cell); len(words) > 1 && every(words, isLongSerial) {
+	if words := serialWords(cell); len(words) > 1 && allResembleSerials(words) {
 		return words
 	}
 	return []string{cell}
 }
 
 func serialWords(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\n\u00a0,;|", r) })
+	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\u00a0,;|", r) })
 }
 
 func isOwnSerial(text string) bool {
@@ -55,19 +70,22 @@ func isOwnSerial(text string) bool {
 	return err == nil
 }
 
-func isHex(text string) bool { return parseImportedSerial(text) != "" }
-
-// isLongSerial reports whether text is too long to be a date or a port, and too short for a SHA-256 fingerprint.
-func isLongSerial(text string) bool {
-	digits := len(parseImportedSerial(text))
-	return isOwnSerial(text) || (digits >= 16 && digits <= 50)
+func allResembleSerials(values []string) bool {
+	return !slices.ContainsFunc(values, func(v string) bool { return !resemblesSerial(v) })
 }
 
-// resemblesOwnSerial includes a serial number that has lost a digit or was rounded, which must cause an error.
-func resemblesOwnSerial(text string) bool {
-	return isOwnSerial(text) || rounded.MatchString(text) || (isLongSerial(text) && len(parseImportedSerial(text)) >= 36)
-}
-
-func every(values []string, is func(string) bool) bool {
-	return !slices.ContainsFunc(values, func(v string) bool { return !is(v) })
+// resemblesSerial reports whether text is a serial number, or a damaged one. It must be too long for a
+// date or a port, and too short for a SHA-256 fingerprint.
+func resemblesSerial(text string) bool {
+	const minDigits, maxDigits, maxTypos = 16, 50, 2
+	digits, typos := 0, 0
+	for _, r := range strings.ToLower(text) {
+		switch {
+		case strings.ContainsRune("0123456789abcdef", r):
+			digits++
+		case r != ':' && r != ' ':
+			typos++
+		}
+	}
+	return isOwnSerial(text) || rounded.MatchString(text) || (digits >= minDigits && digits <= maxDigits && typos <= maxTypos)
 }

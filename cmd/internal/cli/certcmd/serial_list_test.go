@@ -7,12 +7,12 @@ import (
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
-func TestSerialsOnLine(t *testing.T) {
+func TestValuesOnLine(t *testing.T) {
 	expand := strings.NewReplacer(
 		"S1", "01"+strings.Repeat("a1", 19), "S2", "01"+strings.Repeat("b2", 19), "S3", "01"+strings.Repeat("c3", 19),
-		"IMPORTED", strings.Repeat("7d", 16), "SHA256", strings.Repeat("e5", 32), "TRUNCATED", "01"+strings.Repeat("f6", 18),
+		"IMPORTED", strings.Repeat("7d", 16), "TYPO", "O1"+strings.Repeat("f6", 19), "UUID", "01900000-0000-7000-8000-00000000000a",
 	).Replace
-	const refused = "refused"
+	// A question mark follows a value that is only checked.
 	for file, want := range map[string]string{
 		"S1, S2, S3":                 "S1 S2 S3",
 		"S1;S2;S3;":                  "S1 S2 S3",
@@ -25,15 +25,13 @@ func TestSerialsOnLine(t *testing.T) {
 		"serial\nS1,S2":              "S1 S2",
 		"serial,name\n\"S1,S2\",web": "S1 S2",
 		"serial,replaced_by\nS1,S2":  "S1",
-		"S1,web.test,443,SHA256":     "S1",
-		"S1,TRUNCATED":               "S1 TRUNCATED",
-		"IMPORTED,S2,IMPORTED":       "IMPORTED S2 IMPORTED",
-		"1000,1001,100A":             "1000 1001 100A",
-		"1000,web.test":              "1000",
-		"1000,443":                   refused,
-		"S1,web.test,S2":             refused,
-		"S1,replaced by S2":          refused,
-		"IMPORTED,web.test,IMPORTED": refused,
+		"S1,web.test,443":            "S1 443?",
+		"S1,TYPO":                    "S1 TYPO",
+		"S1,IMPORTED,S2":             "S1 IMPORTED S2",
+		"IMPORTED,UUID":              "IMPORTED UUID?",
+		"1000,1001,web":              "1000 1001?",
+		"S1,web.test,S2":             "S1 S2?",
+		"S1,replaced by S2":          "S1 S2?",
 	} {
 		items, err := userinput.List("list", []byte(expand(file)), "serial")
 		if err != nil {
@@ -41,11 +39,12 @@ func TestSerialsOnLine(t *testing.T) {
 		}
 		var got []string
 		for _, item := range items {
-			serials, err := serialsOnLine(item)
-			if err != nil {
-				serials = []string{refused}
+			for _, value := range valuesOnLine(item) {
+				if value.role == otherColumn {
+					value.text += "?"
+				}
+				got = append(got, value.text)
 			}
-			got = append(got, serials...)
 		}
 		if strings.Join(got, " ") != expand(want) {
 			t.Errorf("%q: got %q, want %s", file, got, want)

@@ -159,7 +159,7 @@ func (in *incident) load(node string) (err error) {
 func (in *incident) loadCertificates(filter client.Option) error {
 	for _, status := range []string{wire.CertificateUnrevoked, wire.CertificateOnHold} {
 		for cursor, more := "", true; more; {
-			page, err := cmdutil.CertificatesInState(in.s.Ctx, in.c, status, filter, client.Page(wire.MaxListLimit, cursor))
+			page, err := in.c.Certificates(in.s.Ctx, client.Query(wire.QueryState, status), filter, client.Page(wire.MaxListLimit, cursor))
 			if err != nil {
 				return err
 			}

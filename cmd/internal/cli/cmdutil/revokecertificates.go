@@ -3,7 +3,6 @@ package cmdutil
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -18,14 +17,4 @@ func RevokeCertificates(ctx context.Context, c *client.Client, in wire.RevokeCer
 		return c.RevokeCertificates(ctx, in, opts...)
 	}
 	return op, err
-}
-
-// CertificatesInState returns one page of the certificates that a value of wire.QueryState selects, also
-// during a rolling upgrade. A node that does not know wire.CertificateUnrevoked calls those good.
-func CertificatesInState(ctx context.Context, c *client.Client, state string, opts ...client.Option) (wire.List[wire.Certificate], error) {
-	page, err := c.Certificates(ctx, append(slices.Clip(opts), client.Query(wire.QueryState, state))...)
-	if state == wire.CertificateUnrevoked && wire.CodeOf(err) == wire.Invalid {
-		return CertificatesInState(ctx, c, wire.Good, opts...)
-	}
-	return page, err
 }
