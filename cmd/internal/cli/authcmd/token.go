@@ -80,7 +80,7 @@ func newCmdTokenRevoke() *cmdutil.Command {
 		Complete: []cmdutil.Completer{tokenIDs},
 		Mutates:  true,
 		Sentence: "Revoked token {name}",
-		Run:      cmdutil.ForEachSelection(runTokenRevoke),
+		Run:      cmdutil.ForEachSelection(preparePersonRevocation, runTokenRevoke),
 	}
 }
 

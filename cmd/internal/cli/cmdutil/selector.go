@@ -1,6 +1,7 @@
 package cmdutil
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/shell"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // Selector makes a flag of a revocation repeatable. The command must call ForEachSelection or
@@ -84,33 +87,42 @@ func combine(selectors []*selectorValue, typed []string, yield func(string) bool
 
 // ForEachSelection returns an action that calls run for each of Session.Selections. It continues
 // after a failure, so that one mistyped value does not keep the others from being revoked.
-func ForEachSelection(run func(*Session) error) func(*Session) error {
+//
+// With several selections, it first sends the request that prepare returns for each, so that no
+// revocation waits for another one to take effect. run must then send the same request, which
+// has the same ID and so returns the first one's result.
+func ForEachSelection(prepare func(*Session) (Request[*wire.Operation], error), run func(*Session) error) func(*Session) error {
 	return func(s *Session) error {
-		base, sentence := s.RequestID(), s.Sentence
-		var succeeded []string
-		var failures []error
+		base, sentence := cmp.Or(s.RequestID(), client.NewRequestID()), s.Sentence
 		for typed := range s.Selections {
 			if typed == "" {
 				return run(s)
 			}
-			if base != "" {
-				id, err := DeriveRequestID(base, typed)
-				if err != nil {
-					return err
-				}
-				s.requestID = id
+			var err error
+			if s.requestID, err = DeriveRequestID(base, typed); err != nil {
+				return err
 			}
+			request, err := prepare(s)
+			if err != nil {
+				return err
+			}
+			_, _ = Call(s, request, s.ChangeOptions(client.Patience(LeaderTimeout))...) // run reports the result
+		}
+
+		var succeeded []string
+		var failures []error
+		for typed := range s.Selections {
+			s.requestID, _ = DeriveRequestID(base, typed) // it has succeeded above
 			s.Sentence, s.Object = sentence, ""
 			s.RestartTimeout()
-			err := run(s)
-			if err == nil {
+			if err := run(s); err != nil {
+				failures = append(failures, fmt.Errorf("%s: %w", typed, err))
+			} else {
 				succeeded = append(succeeded, typed)
-				continue
 			}
-			failures = append(failures, fmt.Errorf("%s: %w", typed, err))
 		}
 		if len(failures) > 0 && len(succeeded) > 0 {
-			return fmt.Errorf("the command succeeded for %s, but not for %w", joinWords(succeeded, "and"), errors.Join(failures...))
+			return fmt.Errorf("the command succeeded for %s; %w", joinWords(succeeded, "and"), errors.Join(failures...))
 		}
 		return errors.Join(failures...)
 	}

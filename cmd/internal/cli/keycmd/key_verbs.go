@@ -317,23 +317,24 @@ func newCmdKeyRevoke() *cmdutil.Command {
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
 		Sentence: "Revoked {versions} of {name}",
-		Run:      cmdutil.ForEachSelection(revokeKey),
+		Run:      cmdutil.ForEachSelection(prepareKeyRevocation, revokeKey),
 	}
 }
 
-func revokeKey(s *cmdutil.Session) error {
+// prepareKeyRevocation reads the flags of key revoke, and asks for any confirmation.
+func prepareKeyRevocation(s *cmdutil.Session) (cmdutil.Request[*wire.Operation], error) {
 	reason, err := s.RevocationReason()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	r := wire.Revoke{KID: s.String("instance"), Node: s.String("node"), Reason: reason, Comment: s.String("comment"), Distrust: s.Bool("distrust")}
 	if n := s.Uint64("version"); n > 0 {
 		r.Versions = []uint64{n}
 	} else if s.IsSet("version") {
-		return cmdutil.Usagef("--version must be at least 1; to revoke all versions, omit the flag")
+		return nil, cmdutil.Usagef("--version must be at least 1; to revoke all versions, omit the flag")
 	}
 	if r.KID != "" && (r.Node != "" || r.Versions != nil) {
-		return cmdutil.Usagef("--instance cannot be combined with --node or --version")
+		return nil, cmdutil.Usagef("--instance cannot be combined with --node or --version")
 	}
 	if r.KID != "" {
 		s.Sentence, s.Object = "Revoked {name}", "key pair "+r.KID+" of "+s.Arg(0)
@@ -341,13 +342,31 @@ func revokeKey(s *cmdutil.Session) error {
 		s.Object = s.Arg(0) + " on node " + r.Node
 	}
 	if r.CompromisedSince, err = s.PastTime("compromised-since"); err != nil {
-		return err
+		return nil, err
+	}
+	if r.CompromisedSince != 0 { // '36h ago' must give the same request when it is read again
+		if err := s.Set("compromised-since", r.CompromisedSince.String()); err != nil {
+			return nil, err
+		}
 	}
 	if err := confirmRevocation(s); err != nil {
+		return nil, err
+	}
+	// One confirmation covers all selections.
+	return cmdutil.WithName(s, (*client.Client).Revoke, r), s.Set("yes", "true")
+}
+
+func revokeKey(s *cmdutil.Session) error {
+	request, err := prepareKeyRevocation(s)
+	if err != nil {
 		return err
 	}
-	return operation.RunRevocation(s, cmdutil.WithName(s, (*client.Client).Revoke, r), func(sum *output.Summary, op *wire.Operation) {
-		if op.Error == nil && (r.Distrust || reason.IsCompromise()) {
+	reason, err := s.RevocationReason()
+	if err != nil {
+		return err
+	}
+	return operation.RunRevocation(s, request, func(sum *output.Summary, op *wire.Operation) {
+		if op.Error == nil && (s.Bool("distrust") || reason.IsCompromise()) {
 			warnOfTrustStores(s, sum)
 		}
 	})
