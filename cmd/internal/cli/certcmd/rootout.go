@@ -40,6 +40,8 @@ func updateRootOut(s *cmdutil.Session, out outputFile, c *wire.IssuedCertificate
 		err = s.UpdateTrustFile(file, c.RootPEM, c.RevokedRootKIDs)
 	} else if _, missing := os.Stat(file.Name); missing != nil || !out.isRenewal { // otherwise the user has supplied the root
 		err = fmt.Errorf("the root of %s is external: chancery issuer show %[1]s", c.Issuer)
+	} else {
+		err = s.RemoveRevokedRoots(file, c.RevokedRootKIDs)
 	}
 	if err == nil {
 		return nil

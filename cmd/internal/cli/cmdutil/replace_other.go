@@ -14,5 +14,5 @@ func canRenameOver(string, fs.FileInfo) bool { return false }
 
 func copyMetadata(*os.File, string, fs.FileInfo) error { return errors.ErrUnsupported }
 
-// lockDir has nothing to exclude, because ReplacePair needs canRenameOver.
+// lockDir takes no lock. ReplacePair needs none, because it needs canRenameOver.
 func lockDir(*os.File) error { return nil }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/publish"
@@ -62,6 +63,21 @@ func (s *Session) UpdateTrustFile(f TrustFile, rootsPEM string, revokedKIDs []st
 	if err != nil {
 		return err
 	}
+	return s.updateTrustFile(f, roots, revokedKIDs)
+}
+
+// RemoveRevokedRoots is UpdateTrustFile for an issuer that has no root to add. It creates no file.
+func (s *Session) RemoveRevokedRoots(f TrustFile, revokedKIDs []string) error {
+	if _, err := os.Stat(f.Name); errors.Is(err, fs.ErrNotExist) || isStream(f.Name) || len(revokedKIDs) == 0 {
+		return nil
+	}
+	return s.updateTrustFile(f, nil, revokedKIDs)
+}
+
+func (s *Session) updateTrustFile(f TrustFile, roots []*x509.Certificate, revokedKIDs []string) error {
+	if !isStream(f.Name) {
+		defer lockTrustFile(f.Name)()
+	}
 	var removed []*x509.Certificate
 	before, after, err := s.editTrustFile(f, certfile.RootChange{Add: roots, Revoked: func(cert *x509.Certificate) bool {
 		kid, err := publish.Thumbprint(cert.RawSubjectPublicKeyInfo)
@@ -84,6 +100,20 @@ func (s *Session) UpdateTrustFile(f TrustFile, rootsPEM string, revokedKIDs []st
 		s.Notef("removed the distrusted root %s from %s", userinput.Described(root), f.Name)
 	}
 	return nil
+}
+
+// lockTrustFile keeps other commands from editing a trust file at the same time, which would lose a root.
+// It locks the directory, because an edit replaces the file. If that fails, the edit proceeds anyway.
+func lockTrustFile(name string) (unlock func()) {
+	if target, err := filepath.EvalSymlinks(name); err == nil {
+		name = target
+	}
+	dir, err := os.Open(filepath.Dir(name))
+	if err != nil {
+		return func() {}
+	}
+	_ = lockDir(dir)
+	return func() { dir.Close() }
 }
 
 // editTrustFile returns the file's content before and after a change. It writes nothing.

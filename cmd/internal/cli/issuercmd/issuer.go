@@ -134,6 +134,11 @@ func showIssuer(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	if roots.Name != "" && is.RootsPEM == "" {
+		if err := s.RemoveRevokedRoots(roots, is.RevokedRootKIDs); err != nil {
+			return err
+		}
+	}
 	if roots.Name != "" {
 		switch {
 		case is.RootsPEM == "" && is.Imported != nil && is.Imported.MissingEntries > 0:
