@@ -71,6 +71,7 @@ type trustedFile struct {
 	name    string
 	content []byte      // as last read, even if it is invalid
 	keys    []publicKey // of the last valid content
+	empty   bool        // at the last read
 	failure string      // as last logged; "" if the file is valid
 }
 
@@ -124,8 +125,13 @@ func (t *trustedKeys) reload() keySet {
 // reloadFile reports whether the file's keys may have changed.
 func (t *trustedKeys) reloadFile(file *trustedFile) bool {
 	content, err := readTrustedFile(file.name)
-	if errors.Is(err, os.ErrNotExist) || (err == nil && len(bytes.TrimSpace(content)) == 0) {
+	wasEmpty := file.empty
+	file.empty = err == nil && len(bytes.TrimSpace(content)) == 0
+	if errors.Is(err, os.ErrNotExist) || (file.empty && wasEmpty) {
 		return t.withdraw(file)
+	}
+	if file.empty {
+		return false // another program may be rewriting it
 	}
 	if err != nil {
 		file.content = nil

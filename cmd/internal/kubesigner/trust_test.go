@@ -185,6 +185,7 @@ func TestReload(t *testing.T) {
 		writeFile(t, oldFile, oldPEM)
 		wantKIDs(t, trusted.reload(), "v2", old)
 		writeFile(t, oldFile, "\n")
+		wantKIDs(t, trusted.reload(), "v2", old)
 		wantKIDs(t, trusted.reload(), "v2")
 		writeFile(t, oldFile, oldPEM)
 		wantKIDs(t, trusted.reload(), "v2", old)
