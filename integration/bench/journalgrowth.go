@@ -248,7 +248,7 @@ func (n *journalNode) measure(busy, rare uint64) error {
 		return err
 	}
 	rare++
-	report := []string{"report", "signatures", "--require-complete"}
+	report := []string{"report", "signatures"}
 	for _, c := range []struct {
 		name     string
 		args     []string

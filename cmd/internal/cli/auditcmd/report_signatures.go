@@ -84,6 +84,9 @@ func reportSignatures(s *cmdutil.Session) error {
 		return err
 	}
 	completeness(s, r)
+	if s.Bool("require-complete") && r.Next != "" {
+		gaps = append(gaps, "--limit has cut it")
+	}
 	required := !s.IsSet("require-complete") || s.Bool("require-complete")
 	if required && (!r.Complete || len(gaps) > 0) {
 		return &cmdutil.Error{Cause: cmdutil.CheckFailedf("the report is not complete: %s", strings.Join(gaps, "; ")),
