@@ -227,7 +227,7 @@ func TestKeysAreNotWrittenOver(t *testing.T) {
 	}
 	d.ids = nil
 	const issue, sign, renew = "cert issue --issuer corp --dns a.test --out DIR/b.pem --key-out DIR/b.key", "cert sign --issuer corp --csr DIR/cert.pem", "cert renew DIR/cert.pem --key-file DIR/a.key"
-	for _, line := range []string{issue + " --out DIR/a.key", issue + " --root-out DIR/a.key", issue + " --root-out DIR/b.key", issue + " --root-out DIR/link", issue + " --out DIR/both.pem",
+	for _, line := range []string{issue + " --overrides --out DIR/a.key", issue + " --root-out DIR/a.key", issue + " --root-out DIR/b.key", issue + " --root-out DIR/link", issue + " --overrides --out DIR/both.pem",
 		sign + " --out DIR/a.key", sign + " --out DIR/c.pem --root-out DIR/a.key",
 		renew + " --out DIR/a.key", renew + " --root-out DIR/link", renew + " --daemon --out DIR/both.pem"} {
 		got := clitest.Run(t, d.handle, strings.ReplaceAll(line, "DIR", dir))

@@ -86,6 +86,7 @@ type creation struct {
 func createIssuer(s *cmdutil.Session) (err error) {
 	cr := &creation{s: s}
 	defer func() {
+		s.Warn(cr.warnings) // an error can keep them from reaching the result
 		if s.ReplacesReceipts() {
 			s.Warn(cr.textWarnings)
 			if err != nil && cr.root != nil {

@@ -207,6 +207,7 @@ func printAfterCRL(s *cmdutil.Session, op *wire.Operation, view func(*wire.Opera
 // PrintOutcome prints an operation, and returns the error with which the wait for it has ended, if any.
 func PrintOutcome(s *cmdutil.Session, op *wire.Operation, view func(*wire.Operation) output.View, waitErr error) error {
 	if waitErr != nil && s.Format == output.FormatJSON {
+		s.Warn(op.Warnings)
 		return waitErr // the error object contains the operation
 	}
 	return errors.Join(s.Print(view(op)), waitErr)

@@ -164,6 +164,7 @@ func FinishWith(s *cmdutil.Session, show func(*wire.Operation) error, op *wire.O
 		waitErr = approvedButBlocked(op)
 	}
 	if waitErr != nil && s.Format == output.FormatJSON {
+		s.Warn(op.Warnings)
 		return waitErr // the printed error object contains the operation
 	}
 	return errors.Join(show(op), waitErr)

@@ -55,7 +55,7 @@ func TestEmptyFlagValues(t *testing.T) {
 				want, unused = "", slices.DeleteFunc(unused, listed)
 			}
 			for _, alias := range f.Names() {
-				for _, words := range [][]string{{"--" + alias, ""}, {"--" + alias + "="}, {"-" + alias, " \t\n"}, {"--" + alias, "x", "--" + alias, ""}} {
+				for _, words := range [][]string{{"--" + alias, ""}, {"--" + alias + "="}, {"-" + alias, " \t\n"}, {"--" + alias, "x", "--overrides", "--" + alias, ""}} {
 					if got := parse(words...); got != want {
 						t.Errorf("%s %q: got error %q, want %q", name, words, got, want)
 					}

@@ -88,7 +88,11 @@ func TestEverySelectorIsUsed(t *testing.T) {
 // If any format shows that warning, every format must have it on stderr.
 func TestEveryFormatKeepsWarnings(t *testing.T) {
 	const warning = "xyzzy"
-	node := func(w http.ResponseWriter, _ *http.Request) {
+	node := func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/export") {
+			_, _ = io.WriteString(w, "a public key, which the command prints unread\n")
+			return
+		}
 		time.Sleep(100 * time.Millisecond) // on the fake clock, so that a command that retries times out
 		clitest.Respond(w, finished("check "+warning))
 	}
