@@ -29,12 +29,12 @@ func TestConsumerListShowsTrust(t *testing.T) {
 	for trust, want := range map[wire.TrustState]string{
 		wire.TrustRevoked: "behind - trusts",
 		wire.TrustLoaded:  "confirmed - loaded",
-		"":                "confirmed - unknown", // from an older node
+		"":                "has the keys - unknown", // from an older node
 	} {
 		key := wire.ConsumerKey{Key: "corp", Confirmed: 1, Expect: 1, LastSeenAt: 1, Trust: trust}
 		list := wire.ConsumerList{Items: []wire.ConsumerView{{Name: "edge", Class: "required", Owner: "o", Keys: []wire.ConsumerKey{key}}}}
 		got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) { clitest.Respond(w, list) }, "consumer list")
-		if cells := strings.Fields(got.Stdout); len(cells) < 3 || cells[len(cells)-3]+" - "+cells[len(cells)-1] != want {
+		if cells := strings.Fields(got.Stdout); !strings.HasSuffix(strings.Join(cells, " "), strings.Replace(want, "-", "1970-01-01T00:00:00Z", 1)) {
 			t.Errorf("got %+v, want %s", got, want)
 		}
 	}
