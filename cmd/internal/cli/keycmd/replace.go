@@ -68,5 +68,35 @@ func printReplaced(s *cmdutil.Session, op *wire.Operation) error {
 	}
 	view := operation.Result(s, op)
 	explainUncertified(s, view.Summary, op, op.NewVersion)
-	return s.Print(view)
+	if err := s.Print(view); err != nil {
+		return err
+	}
+	if s.IsSet("wait") || op.Plan || op.Error != nil || op.Committed == nil || len(op.Versions) == 0 {
+		return nil
+	}
+	return awaitParentCRLs(s, op)
+}
+
+// awaitParentCRLs waits until the parent of a replaced CA lists the CA's former certificates. It does
+// nothing for other keys, or if the caller may not read the issuers.
+func awaitParentCRLs(s *cmdutil.Session, op *wire.Operation) error {
+	issuer, err := s.Conn.Issuer(s.Ctx, s.Arg(0))
+	if err == nil && issuer.Parent == "" {
+		return nil
+	}
+	if err == nil {
+		issuer, err = s.Conn.Issuer(s.Ctx, issuer.Parent)
+	}
+	if code := wire.CodeOf(err); code == wire.IssuerNotFound || code == wire.Denied {
+		return nil
+	}
+	for i := 0; err == nil && i < len(issuer.CAs); i++ {
+		err = operation.AwaitListed(s, issuer.Name, issuer.CAs[i].KID, op.Committed.At)
+	}
+	if err == nil {
+		return nil
+	}
+	return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Exit: cmdutil.ExitUnavailable,
+		Message: s.Arg(0) + " is replaced, but its parent's CRL may not list the former CA certificates yet",
+		Hint:    "do not replace it again; to see what the CRL waits for: chancery status"}}
 }
