@@ -115,7 +115,7 @@ func (o *observer) observe(ts *testscript.TestScript, line []string) *observatio
 	}
 	for _, c := range s.certs {
 		if !maintained(&c) {
-			f.set(c.Status, "certificate %s", c.Serial)
+			f.set(revocationStatus(&c), "certificate %s", c.Serial)
 		}
 	}
 	for _, t := range s.tokens {
@@ -242,4 +242,12 @@ func registerAccount(ts *testscript.TestScript) error {
 	defer cancel()
 	_, err := c.Register(ctx, &acme.Account{ExternalAccountBinding: binding}, acme.AcceptTOS)
 	return err
+}
+
+// revocationStatus is a certificate's status apart from its chain, whose changes a plan reports for the CA.
+func revocationStatus(c *wire.Certificate) string {
+	if c.Unrevoked() {
+		return wire.Good
+	}
+	return c.Status
 }

@@ -55,7 +55,7 @@ func (p *prediction) readOperation(plan []byte) {
 	p.readEffects(p.op.Effects)
 	p.readLoss(p.op.Loss)
 	if live := p.op.LiveCertificates; live != nil {
-		p.expectCount("live certificates", live.X509+live.SSH, func(c *wire.Certificate) bool { return c.Requester == p.op.Subject && c.Status == wire.Good })
+		p.expectCount("live certificates", live.X509+live.SSH, func(c *wire.Certificate) bool { return c.Requester == p.op.Subject && c.Unrevoked() })
 	}
 }
 
@@ -125,7 +125,7 @@ var sentences = map[string]func(p *prediction, m []string){
 	`(\d+) of \d+ selected certificates would be (revoked|put on hold)`: func(p *prediction, m []string) {
 		p.expectCount("changed certificates", must(strconv.Atoi(m[1]))(p.ts), func(c *wire.Certificate) bool {
 			selected := slices.ContainsFunc(p.op.Revoked, func(r wire.RevokedCertificate) bool { return r.Serial == c.Serial })
-			return selected && c.Status != p.before.facts["certificate "+c.Serial] && (c.Status == wire.CertificateOnHold) == (m[2] == "put on hold")
+			return selected && revocationStatus(c) != p.before.facts["certificate "+c.Serial] && (c.Status == wire.CertificateOnHold) == (m[2] == "put on hold")
 		})
 	},
 	`certificate (\S+) would not change: .*`:                   func(p *prediction, m []string) { delete(p.facts, "certificate "+m[1]) },
@@ -277,7 +277,7 @@ func (p *prediction) checkCounts(signatures map[string]uint64, planned, after *o
 	}
 	// Responder certificates can be issued between the two observations.
 	valid := func(c *wire.Certificate) bool {
-		return affected[c.IssuerKID+c.IssuerNode] && (c.Status == wire.Good || c.Status == wire.CertificateOnHold)
+		return affected[c.IssuerKID+c.IssuerNode] && (c.Unrevoked() || c.Status == wire.CertificateOnHold)
 	}
 	if first, last := countCertificates(p.before, valid), countCertificates(planned, valid); radius.Certificates < min(first, last) || radius.Certificates > max(first, last) {
 		p.ts.Fatalf("the plan counts %d certificates, the affected key pairs signed %d", radius.Certificates, last)
