@@ -54,7 +54,8 @@ type bulk struct {
 
 	serials   map[string][]string // by issuer
 	seen      map[string]bool
-	matches   int // counts a certificate again if several filters match it
+	matches   int  // counts a certificate again if several filters match it
+	hasLapsed bool // see addLapsed
 	hasCA     bool
 	awaitsCRL bool // the command stopped waiting for a CRL
 	reason    lifecycle.Reason
@@ -141,7 +142,7 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	b.sparesNodes = s.String("profile") == ""
 	b.spares = b.sparesNodes && !s.Bool("ca-cert")
 	mistakes, err := selectMany(s, c, b)
-	if err == nil && (s.String("file") != "" || filtersReportKeys(s, b.reason)) {
+	if err == nil && (s.String("file") != "" || filtersReportKeys(s, b.reason) || b.hasLapsed) {
 		err = selectEnded(s, c, in, b)
 	}
 	if err != nil {
@@ -307,6 +308,9 @@ func filtered(s *cmdutil.Session, c *client.Client, b *bulk) error {
 			progress.Setf("finding certificates: %d", b.Count)
 			cursor, more = string(page.Next), page.Next != ""
 		}
+	}
+	if err := addLapsed(s, c, b, opts); err != nil { // the valid certificates must still be revoked
+		b.Warnings = append(b.Warnings, "could not look for expired certificates that are still reported as late: "+err.Error())
 	}
 	return nil
 }

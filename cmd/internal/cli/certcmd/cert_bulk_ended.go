@@ -29,6 +29,24 @@ func (b *bulk) addUnreported(c *wire.Certificate) {
 	}
 }
 
+// addLapsed is add for the expired certificates that match the filters and are still reported as late, if
+// the reason dismisses them.
+func addLapsed(s *cmdutil.Session, c *client.Client, b *bulk, filters []client.Option) error {
+	now := wire.AsTime(time.Now()).Instant()
+	if !b.reason.Dismisses(now, now) {
+		return nil
+	}
+	return client.All(func(page ...client.Option) (wire.List[wire.Certificate], error) {
+		return c.Certificates(s.Ctx, slices.Concat(filters, page, []client.Option{client.Query(wire.QueryState, wire.CertificateLate)})...)
+	}, func(cert wire.Certificate) error {
+		if cert.Late && !cert.Unrevoked() {
+			b.hasLapsed = true
+			b.add(&cert)
+		}
+		return nil
+	})
+}
+
 // noteEnded remembers a skipped certificate whose revocation may have such an effect. Only the cluster can tell.
 func (b *bulk) noteEnded(c *wire.Certificate) {
 	hasRenewals := c.Replaces != "" || c.ReplacedBy != ""
