@@ -98,18 +98,30 @@ func TestCALeavesUnusableRootVersion(t *testing.T) {
 }
 
 func TestDeactivatedRootVersionNeverSignsAgain(t *testing.T) {
-	c := newCluster(t)
-	c.createIssuer("root", "", lifecycle.Singleton, 1)
-	c.createIssuer("corp", "root", lifecycle.Distributed, 0)
-	c.log.Must(t, &command.DeactivateVersion{Key: "root", Version: 1, Comment: "test"})
-	c.log.Pass(t, time.Minute)
-	c.rotateAtOnce("root", &authority.SharingSpec{NoEscrow: true})
+	deactivate := &command.DeactivateVersion{Key: "root", Version: 1, Comment: "test"}
+	for name, test := range map[string]struct{ beforeRotation, afterRotation []command.Body }{
+		"before the rotation": {beforeRotation: []command.Body{deactivate}},
+		"after a suspension":  {afterRotation: []command.Body{&command.SuspendVersion{Key: "root", Version: 1, Comment: "test"}, deactivate}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.createIssuer("root", "", lifecycle.Singleton, 1)
+			c.createIssuer("corp", "root", lifecycle.Distributed, 0)
+			for _, change := range test.beforeRotation {
+				c.log.Must(t, change)
+			}
+			c.rotateAtOnce("root", &authority.SharingSpec{NoEscrow: true})
+			for _, change := range test.afterRotation {
+				c.log.Must(t, change)
+			}
 
-	v, node := c.View(), c.nodes[0]
-	task := issuing.Task{Kind: lifecycle.ProfileCA, Issuer: v.Issuer("corp"), Instance: v.Instance("corp", 1, node.id), Parent: c.ca("root")}
-	wantError(t, node.issuing.Do(t.Context(), v, task), "deactivated")
-	c.rotateAtOnce("corp", nil)
-	c.wantRootVersion("corp", 2)
+			v, node := c.View(), c.nodes[0]
+			task := issuing.Task{Kind: lifecycle.ProfileCA, Issuer: v.Issuer("corp"), Instance: v.Instance("corp", 1, node.id), Parent: c.ca("root")}
+			wantError(t, node.issuing.Do(t.Context(), v, task), "deactivated")
+			c.rotateAtOnce("corp", nil)
+			c.wantRootVersion("corp", 2)
+		})
+	}
 }
 
 func TestCAWaitsForSuspendedRootVersion(t *testing.T) {

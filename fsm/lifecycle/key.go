@@ -96,6 +96,10 @@ type Version struct {
 	// VerifyOnlyAt is when Policy.EraseSuperseded ordered the nodes to erase the private keys. Unlike
 	// Erasing, it affects neither the state nor the trust set, and it stays set. From Format 8 on.
 	VerifyOnlyAt Instant `cbor:"23,keyasint,omitempty" json:",omitempty"`
+
+	// StopsCertifying is set when DeactivateVersion stops a root's version, which unlike a rotation
+	// also ends its certification of CAs. From Format 10 on.
+	StopsCertifying bool `cbor:"24,keyasint,omitempty" json:",omitempty"`
 }
 
 // ErasesKeys reports whether nodes must erase their private keys of the version.
