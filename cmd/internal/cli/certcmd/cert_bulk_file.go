@@ -2,7 +2,9 @@ package certcmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -98,33 +100,31 @@ func readListed(s *cmdutil.Session) (first, further []listed, err error) {
 
 // selectFurther adds the further serial numbers of the lines, and returns a mistake if it leaves any out.
 func selectFurther(s *cmdutil.Session, c *client.Client, b *bulk, further []listed) (mistake, err error) {
+	rows, err := lookUpFurther(s, c, further)
+	if err != nil {
+		return nil, err
+	}
 	var leftOut []listed
-	// Without an imported CA, the cluster refuses a request that has any foreign serial number.
-	own := slices.DeleteFunc(slices.Clone(further), func(l listed) bool { return l.notOwn != nil })
-	foreign := slices.DeleteFunc(further, func(l listed) bool { return l.notOwn == nil })
-	for _, group := range [][]listed{own, foreign} {
-		for some := range slices.Chunk(group, wire.MaxSerials) {
-			rows, err := lookUp(s, c, some)
-			if err != nil && !isRefusal(err) {
-				return nil, err
-			}
-			for _, l := range some {
-				if l.role == otherColumn {
-					unselected := func(row *wire.Certificate) bool { return !b.seen[row.Issuer+" "+row.Serial] }
-					if slices.ContainsFunc(rows[l.serial], unselected) {
-						leftOut = append(leftOut, l)
-					}
-					continue
-				}
-				switch row, err := l.choose(s, c, rows); {
-				case err == nil:
-					b.add(row)
-				case isRefusal(err):
-					leftOut = append(leftOut, l)
-				default:
-					return nil, err
-				}
-			}
+	for _, l := range further {
+		if l.role != furtherSerial {
+			continue
+		}
+		found := rows[l.serial]
+		if len(found) == 0 {
+			found = rows[l.decimal]
+		}
+		if len(found) == 0 || (len(found) > 1 && found[0].Imported) {
+			leftOut = append(leftOut, l)
+			continue
+		}
+		b.add(found[0])
+	}
+	unselected := func(row *wire.Certificate) bool { return !b.seen[row.Issuer+" "+row.Serial] }
+	for _, l := range further {
+		found := slices.Concat(rows[l.serial], rows[l.decimal])
+		damaged := len(found) == 0 && (l.notOwn == nil || l.serial == "") // of the cluster's form, or with a typo
+		if l.role == otherColumn && (damaged || slices.ContainsFunc(found, unselected)) {
+			leftOut = append(leftOut, l)
 		}
 	}
 	if len(leftOut) == 0 {
@@ -140,6 +140,37 @@ func selectFurther(s *cmdutil.Session, c *client.Client, b *bulk, further []list
 	}}, nil
 }
 
+// lookUpFurther is lookUp for any number of values, which may also be decimal or no serial numbers at all.
+func lookUpFurther(s *cmdutil.Session, c *client.Client, further []listed) (map[string][]*wire.Certificate, error) {
+	errNoImportedCA := errors.New("the cluster has no imported CA")
+	var own, foreign []listed // without an imported CA, a request with any foreign serial number is refused
+	for _, l := range further {
+		if l.notOwn == nil {
+			own = append(own, l)
+			continue
+		}
+		for _, serial := range []string{l.serial, l.decimal} {
+			if serial != "" {
+				foreign = append(foreign, listed{serial: serial, notOwn: errNoImportedCA})
+			}
+		}
+	}
+	all := map[string][]*wire.Certificate{}
+	for _, group := range [][]listed{own, foreign} {
+		for some := range slices.Chunk(group, wire.MaxSerials) {
+			rows, err := lookUp(s, c, some)
+			if errors.Is(err, errNoImportedCA) {
+				break
+			}
+			if err != nil {
+				return nil, err
+			}
+			maps.Copy(all, rows)
+		}
+	}
+	return all, nil
+}
+
 // isRefusal reports whether an error concerns the input, so that other input may still succeed.
 func isRefusal(err error) bool {
 	exit := cmdutil.DescribeError(err).Exit
@@ -148,14 +179,9 @@ func isRefusal(err error) bool {
 
 // lookUp asks the cluster for the certificates of some lines, and returns them by serial number.
 func lookUp(s *cmdutil.Session, c *client.Client, some []listed) (map[string][]*wire.Certificate, error) {
-	var serials []string
-	for _, l := range some {
-		if l.serial != "" {
-			serials = append(serials, l.serial)
-		}
-	}
-	if len(serials) == 0 {
-		return nil, nil
+	serials := make([]string, len(some))
+	for i, l := range some {
+		serials[i] = l.serial
 	}
 	page, err := c.Certificates(s.Ctx, client.Query(wire.QuerySerials, strings.Join(serials, ",")))
 	if i := slices.IndexFunc(some, func(l listed) bool { return l.notOwn != nil }); i >= 0 && wire.CodeOf(err) == wire.Invalid {

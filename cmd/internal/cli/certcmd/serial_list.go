@@ -7,6 +7,9 @@ import (
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
+// maxSerialDigits allows a serial number in decimal, but no SHA-256 fingerprint.
+const maxSerialDigits = 50
+
 // A lineRole says why a value in a line of --file may be a serial number.
 type lineRole int
 
@@ -15,8 +18,8 @@ const (
 	firstValue lineRole = iota
 	// furtherSerial stands in a line that has only serial numbers, so it is revoked too.
 	furtherSerial
-	// otherColumn may be a port, or the serial number of a successor. It is never revoked, but if a
-	// certificate has that serial number, the command reports it.
+	// otherColumn may be a port, or the serial number of a successor. It is never revoked, but the
+	// command reports it if a certificate has it, or if it is a damaged serial number of this cluster.
 	otherColumn
 )
 
@@ -37,16 +40,14 @@ func valuesOnLine(item userinput.Item) []lineValue {
 	values := []lineValue{{cells[0], firstValue}}
 	onlySerials := allResembleSerials(cells[1:])
 	for _, cell := range cells[1:] {
-		switch {
-		case onlySerials:
+		if onlySerials {
 			values = append(values, lineValue{cell, furtherSerial})
-		case isOwnSerial(cell) || parseImportedSerial(cell) != "":
-			values = append(values, lineValue{cell, otherColumn})
-		default:
-			for _, word := range serialWords(cell) {
-				if isOwnSerial(word) {
-					values = append(values, lineValue{word, otherColumn})
-				}
+			continue
+		}
+		for _, word := range append([]string{cell}, serialWords(cell)...) {
+			value := lineValue{word, otherColumn}
+			if couldBeSerial(word) && !slices.Contains(values, value) {
+				values = append(values, value)
 			}
 		}
 	}
@@ -55,7 +56,7 @@ func valuesOnLine(item userinput.Item) []lineValue {
 
 // splitSerials splits a cell that consists of several serial numbers, and returns any other cell whole.
 func splitSerials(cell string) []string {
-	if words := serialWords(cell); len(words) > 1 && allResembleSerials(words) {
+	if words := serialWords(cell); len(words) > 1 && !isOwnSerial(cell) && allResembleSerials(words) {
 		return words
 	}
 	return []string{cell}
@@ -70,6 +71,11 @@ func isOwnSerial(text string) bool {
 	return err == nil
 }
 
+// couldBeSerial reports whether text resembles a serial number, or is a short one of a CA that counts.
+func couldBeSerial(text string) bool {
+	return resemblesSerial(text) || (len(text) <= maxSerialDigits && parseImportedSerial(text) != "")
+}
+
 func allResembleSerials(values []string) bool {
 	return !slices.ContainsFunc(values, func(v string) bool { return !resemblesSerial(v) })
 }
@@ -77,7 +83,7 @@ func allResembleSerials(values []string) bool {
 // resemblesSerial reports whether text is a serial number, or a damaged one. It must be too long for a
 // date or a port, and too short for a SHA-256 fingerprint.
 func resemblesSerial(text string) bool {
-	const minDigits, maxDigits, maxTypos = 16, 50, 2
+	const minDigits, maxTypos = 16, 2
 	digits, typos := 0, 0
 	for _, r := range strings.ToLower(text) {
 		switch {
@@ -87,5 +93,5 @@ func resemblesSerial(text string) bool {
 			typos++
 		}
 	}
-	return isOwnSerial(text) || rounded.MatchString(text) || (digits >= minDigits && digits <= maxDigits && typos <= maxTypos)
+	return isOwnSerial(text) || rounded.MatchString(text) || (digits >= minDigits && digits <= maxSerialDigits && typos <= maxTypos)
 }
