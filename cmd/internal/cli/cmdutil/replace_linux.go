@@ -90,3 +90,8 @@ func lockDir(dir *os.File) error {
 		}
 	}
 }
+
+// tryLockDir is lockDir without waiting. It reports false only if another process has the lock.
+func tryLockDir(dir *os.File) bool {
+	return !errors.Is(unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK)
+}

@@ -14,5 +14,8 @@ func canRenameOver(string, fs.FileInfo) bool { return false }
 
 func copyMetadata(*os.File, string, fs.FileInfo) error { return errors.ErrUnsupported }
 
-// lockDir takes no lock. ReplacePair needs none, because it needs canRenameOver.
+// lockDir has nothing to exclude, because ReplacePair needs canRenameOver.
 func lockDir(*os.File) error { return nil }
+
+// tryLockDir takes no lock.
+func tryLockDir(*os.File) bool { return true }

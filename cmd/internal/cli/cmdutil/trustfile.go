@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/cmd/internal/certfile"
@@ -103,7 +104,8 @@ func (s *Session) updateTrustFile(f TrustFile, roots []*x509.Certificate, revoke
 }
 
 // lockTrustFile keeps other commands from editing a trust file at the same time, which would lose a root.
-// It locks the directory, because an edit replaces the file. If that fails, the edit proceeds anyway.
+// It locks the directory, because an edit replaces the file. Anyone who can read the directory could hold
+// that lock, so after a while the edit proceeds without it.
 func lockTrustFile(name string) (unlock func()) {
 	if target, err := filepath.EvalSymlinks(name); err == nil {
 		name = target
@@ -112,7 +114,13 @@ func lockTrustFile(name string) (unlock func()) {
 	if err != nil {
 		return func() {}
 	}
-	_ = lockDir(dir)
+	const attempts, pause = 100, 50 * time.Millisecond
+	for range attempts {
+		if tryLockDir(dir) {
+			break
+		}
+		time.Sleep(pause)
+	}
 	return func() { dir.Close() }
 }
 
