@@ -27,7 +27,7 @@ func preparePersonRevocation(s *cmdutil.Session) (cmdutil.Request[*wire.Operatio
 func revokePerson(s *cmdutil.Session, person string) error {
 	s.Sentence, s.Object = "Revoked the logins and tokens of {name}", person
 	level := s.String("wait")
-	op, err := cmdutil.Call(s, revokeSources(lifecycle.FromPerson.Of(person)), append(operation.WaitOptions(s, level), client.Patience(cmdutil.LeaderTimeout))...)
+	op, err := cmdutil.Call(s, s.UnlessSent(revokeSources(lifecycle.FromPerson.Of(person))), append(operation.WaitOptions(s, level), client.Patience(cmdutil.LeaderTimeout))...)
 	return operation.FinishWith(s, func(op *wire.Operation) error {
 		err := revokeCertificatesOf(s, person, op)
 		if err != nil && s.Format == output.FormatJSON {

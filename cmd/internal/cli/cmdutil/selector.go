@@ -2,12 +2,14 @@ package cmdutil
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -88,31 +90,40 @@ func combine(selectors []*selectorValue, typed []string, yield func(string) bool
 // ForEachSelection returns an action that calls run for each of Session.Selections. It continues
 // after a failure, so that one mistyped value does not keep the others from being revoked.
 //
-// With several selections, it first sends the request that prepare returns for each, so that no
-// revocation waits for another one to take effect. run must then send the same request, which
-// has the same ID and so returns the first one's result.
+// With several selections, it first commits the request that prepare returns for each, so that no
+// revocation waits for another one to take effect. run must pass its request through UnlessSent.
 func ForEachSelection(prepare func(*Session) (Request[*wire.Operation], error), run func(*Session) error) func(*Session) error {
 	return func(s *Session) error {
 		base, sentence := cmp.Or(s.RequestID(), client.NewRequestID()), s.Sentence
+		responses := map[string]*response{}
 		for typed := range s.Selections {
 			if typed == "" {
 				return run(s)
 			}
-			var err error
-			if s.requestID, err = DeriveRequestID(base, typed); err != nil {
-				return err
-			}
-			request, err := prepare(s)
+			id, err := DeriveRequestID(base, typed)
 			if err != nil {
 				return err
 			}
-			_, _ = Call(s, request, s.ChangeOptions(client.Patience(LeaderTimeout))...) // run reports the result
+			request, err := prepare(s)
+			if wire.CodeOf(err) == notConfirmed {
+				return err
+			}
+			r := &response{err: err}
+			if err == nil {
+				s.RestartTimeout()
+				options := append(s.ChangeOptions(), client.WithRequestID(id), client.Patience(LeaderTimeout))
+				if !s.Bool("plan") {
+					options = append(options, client.Wait(wire.Committed, time.Second))
+				}
+				r.op, r.err = Call(s, request, options...)
+			}
+			responses[typed] = r
 		}
 
 		var succeeded []string
 		var failures []error
 		for typed := range s.Selections {
-			s.requestID, _ = DeriveRequestID(base, typed) // it has succeeded above
+			s.sent = responses[typed]
 			s.Sentence, s.Object = sentence, ""
 			s.RestartTimeout()
 			if err := run(s); err != nil {
@@ -125,6 +136,23 @@ func ForEachSelection(prepare func(*Session) (Request[*wire.Operation], error), 
 			return fmt.Errorf("the command succeeded for %s; %w", joinWords(succeeded, "and"), errors.Join(failures...))
 		}
 		return errors.Join(failures...)
+	}
+}
+
+// A response is the result of a request that ForEachSelection has sent.
+type response struct {
+	op  *wire.Operation
+	err error
+}
+
+// UnlessSent returns request, or its earlier result if ForEachSelection has already sent it.
+func (s *Session) UnlessSent(request Request[*wire.Operation]) Request[*wire.Operation] {
+	sent := s.sent
+	if sent == nil {
+		return request
+	}
+	return func(*client.Client, context.Context, ...client.Option) (*wire.Operation, error) {
+		return sent.op, sent.err
 	}
 }
 

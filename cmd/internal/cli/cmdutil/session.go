@@ -25,6 +25,9 @@ import (
 
 const defaultTimeout = time.Minute
 
+// notConfirmed is the code of a change that the user has declined.
+const notConfirmed wire.Code = "not_confirmed"
+
 // Session is one execution of a command: its arguments, its streams, and the cluster that it
 // talks to.
 type Session struct {
@@ -42,7 +45,7 @@ type Session struct {
 	Object      string   // replaces the first argument as {name} in the summary of an operation
 	text        textOutput
 	warnings    warningLog
-	requestID   string // of the current selection; see ForEachSelection
+	sent        *response // of the current selection; see ForEachSelection
 	flags       []Flag
 	identity    []byte       // content of --identity, which may be a pipe
 	aged        atomic.Bool  // the user was told that the answer may be old
@@ -181,7 +184,7 @@ func explainCAFlag(err error, ca string) error {
 
 // RequestID returns the id of a request that is to be repeated, "" for a new request.
 func (s *Session) RequestID() string {
-	return cmp.Or(s.requestID, s.String("request-id"), os.Getenv("CHANCERY_REQUEST_ID"))
+	return cmp.Or(s.String("request-id"), os.Getenv("CHANCERY_REQUEST_ID"))
 }
 
 // ChangeOptions returns the options of a change: its request id, --plan and --break-glass.
@@ -238,7 +241,7 @@ func (s *Session) Confirm(what, name string) error {
 	defer s.PauseTimeout()()
 	var typed string
 	if _, err := fmt.Fscanln(s.In, &typed); err != nil || typed != name {
-		return &wire.Error{Code: "not_confirmed", Message: "not confirmed: nothing was changed"}
+		return &wire.Error{Code: notConfirmed, Message: "not confirmed: nothing was changed"}
 	}
 	return nil
 }

@@ -344,11 +344,6 @@ func prepareKeyRevocation(s *cmdutil.Session) (cmdutil.Request[*wire.Operation],
 	if r.CompromisedSince, err = s.PastTime("compromised-since"); err != nil {
 		return nil, err
 	}
-	if r.CompromisedSince != 0 { // '36h ago' must give the same request when it is read again
-		if err := s.Set("compromised-since", r.CompromisedSince.String()); err != nil {
-			return nil, err
-		}
-	}
 	if err := confirmRevocation(s); err != nil {
 		return nil, err
 	}
@@ -365,7 +360,7 @@ func revokeKey(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return operation.RunRevocation(s, request, func(sum *output.Summary, op *wire.Operation) {
+	return operation.RunRevocation(s, s.UnlessSent(request), func(sum *output.Summary, op *wire.Operation) {
 		if op.Error == nil && (s.Bool("distrust") || reason.IsCompromise()) {
 			warnOfTrustStores(s, sum)
 		}

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -146,6 +147,7 @@ func FinishWith(s *cmdutil.Session, show func(*wire.Operation) error, op *wire.O
 					last.Warnings = append(last.Warnings, w)
 				}
 			}
+			last.Derived = cmp.Or(last.Derived, op.Derived)
 			op = last
 		}
 	}
