@@ -1,6 +1,7 @@
 package signcmd
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/base64"
@@ -32,7 +33,8 @@ func NewCmdSign() *cmdutil.Command {
 		Description: `
 			Chancery signs exactly the input bytes, and adds no prefix to them. By default, the
 			signature is printed as base64. With --out, the command writes a binary file: DER for
-			ECDSA keys, and raw bytes for other keys.
+			ECDSA keys, and raw bytes for other keys. A file that has a base64 signature or a JWS keeps
+			that format, and a new one whose name ends in .jws gets a JWS.
 
 			ECDSA and RSA keys sign a digest, so the input may have any size. EdDSA keys sign up to
 			64 KiB. ML-DSA keys sign up to 48 MiB, which the command uploads to a node. The default
@@ -56,10 +58,7 @@ func NewCmdSign() *cmdutil.Command {
 }
 
 func sign(s *cmdutil.Session) error {
-	format := s.String("format")
-	if format == "" && s.String("out") == "" {
-		format = wire.FormatBase64
-	}
+	format := cmp.Or(s.String("format"), signatureFormat(s.String("out")))
 	in, err := s.Open(s.String("in"))
 	if err != nil {
 		return err
