@@ -202,7 +202,7 @@ func (q *recordQuery) readAllJournals(sink recordSink) (found foundRecords, err 
 	if q.limit > 0 && count == q.limit {
 		l.Next = wire.Text(cursor.String())
 	}
-	return foundRecords{list: l, missing: missing}, nil
+	return foundRecords{list: l, missing: missing, formerNodes: len(members.Warnings)}, nil
 }
 
 // mergeMembers returns a finished stream for each member. If a member fails halfway, and the sink can

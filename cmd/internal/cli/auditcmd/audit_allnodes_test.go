@@ -118,6 +118,15 @@ func TestAuditByRequest(t *testing.T) {
 	}
 }
 
+func TestAuditExportFailsWithoutFormerNode(t *testing.T) {
+	n1, n2 := journal(true, wire.AuditRecord{Seq: 1, Node: "n1"}), journal(true, wire.AuditRecord{Seq: 1, Node: "n2"})
+	for line, want := range map[string]int{"audit export": 5, "audit export --since 1h": 0} {
+		if got := clitest.Run(t, nodeList(t, n1, n2), line); got.Code != want || strings.Count(got.Stdout, "\n") != 2 {
+			t.Errorf("%s: got %+v, want both records and exit code %d", line, got, want)
+		}
+	}
+}
+
 func TestAuditExportWarnsOnStderr(t *testing.T) {
 	node := journal(true, wire.AuditRecord{Seq: 1, Node: "n1"}, wire.AuditRecord{Seq: 2, Node: "n1"})
 	for format, lines := range map[string]int{"table": 1, "json": 1, "csv": 2} {

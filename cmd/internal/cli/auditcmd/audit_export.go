@@ -64,7 +64,11 @@ func runAuditExport(s *cmdutil.Session) error {
 	if !isStdout(name) {
 		s.Announce(s.Summary(output.Count(w.count, "audit record") + " to " + name))
 	}
-	return found.missing.err()
+	if err := found.missing.err(); err != nil || found.formerNodes == 0 {
+		return err
+	}
+	return &cmdutil.Error{Cause: cmdutil.CheckFailedf("the export lacks the journals of %s", output.Count(found.formerNodes, "former node")),
+		ErrorInfo: cmdutil.ErrorInfo{Hint: "export their backups with --dir, or start after their removal with --since"}}
 }
 
 // An exportWriter is the recordSink that writes JSON Lines or CSV.

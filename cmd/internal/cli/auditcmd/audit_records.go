@@ -21,8 +21,9 @@ type recordList = wire.List[wire.AuditRecord]
 
 // foundRecords is the result of audit list and audit export, without the records.
 type foundRecords struct {
-	list    recordList
-	missing missingNodes
+	list        recordList
+	missing     missingNodes
+	formerNodes int // removed nodes whose journals may have matching records
 }
 
 // A recordSink receives the records of a result in order.
