@@ -173,3 +173,20 @@ func readBody(resp *http.Response, limit int64) ([]byte, error) {
 	}
 	return body, err
 }
+
+// NotFound returns the URLs that a server has reported as missing, and whose path no other server has served.
+func NotFound(responses []*Response) []string {
+	served := map[string]bool{}
+	for _, r := range responses {
+		if r.Err == nil && r.url != nil {
+			served[r.url.Path] = true
+		}
+	}
+	var missing []string
+	for _, r := range responses {
+		if e, ok := errors.AsType[*statusError](r.Err); ok && e.code == http.StatusNotFound && r.url != nil && !served[r.url.Path] {
+			missing = append(missing, r.Source)
+		}
+	}
+	return missing
+}

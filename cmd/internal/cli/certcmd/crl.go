@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/crlupdate"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/crlfile"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -95,7 +96,11 @@ func runCRLFetch(s *cmdutil.Session) error {
 		return nil
 	}
 	before := f.CRLs
-	update, err := f.Merge(f.Downloader.Download(s.Ctx, urls))
+	responses := f.Downloader.Download(s.Ctx, urls)
+	update, err := f.Merge(responses)
+	if missing := crlfile.NotFound(responses); err == nil && len(missing) > 0 {
+		err = withHint(cmdutil.CheckFailedf("%s is up to date, but may lack a CA's CRLs, because %s was not found", out, missing[0]), "check the issuer's name in --url")
+	}
 	if update.CRLs != nil {
 		v := crlFileView(update.CRLs, before, update.Changed)
 		v.Summary = crlFileSummary(s, v, update.Changed)
