@@ -137,6 +137,8 @@ func (c RootChange) editDER(data []byte) ([]byte, error) {
 	switch {
 	case len(certs) > 1:
 		return nil, fmt.Errorf("a DER file holds one certificate, and this one would need %d", len(certs))
+	case len(certs) == 0 && len(data) > 0:
+		return nil, errors.New("its root is revoked, and a DER file cannot be empty, so delete it")
 	case len(certs) == 0 || bytes.HasPrefix(data, certs[0].Raw):
 		return data, nil
 	}

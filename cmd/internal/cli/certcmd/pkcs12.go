@@ -246,7 +246,7 @@ func (o outputFile) encode(s *cmdutil.Session, c *wire.IssuedCertificate) ([]byt
 		return nil, err
 	}
 	if len(renewal.Chain) > 0 {
-		s.Notef("a DER file holds one certificate, so %s omits the issuing CA; to include it, give --out a name that ends in .pem", cmp.Or(fileName(o.name), "the output"))
+		s.Notef("warning: a DER file holds one certificate, so %s omits the issuing CA; to include it, give --out a name that ends in .pem", cmp.Or(fileName(o.name), "the output"))
 	}
 	return renewal.New.Raw, nil
 }

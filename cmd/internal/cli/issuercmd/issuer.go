@@ -147,6 +147,8 @@ func showIssuer(s *cmdutil.Session) error {
 			return fmt.Errorf("the root of issuer %s is the external CA %s, whose certificate was not imported; to add it, import the full chain: chancery issuer import %s --file FILE", is.Name, is.RootElsewhere, is.Name)
 		case is.RootsPEM == "" && is.Kind == lifecycle.ExternalIssuer:
 			return fmt.Errorf("issuer %s has no valid CA certificate; request one with chancery issuer csr %s, or with a kit: chancery ceremony request --out FILE", is.Name, is.Name)
+		case is.RootsPEM == "" && len(is.RevokedRootKIDs) > 0:
+			return fmt.Errorf("%s has none of the cluster's revoked roots now, but issuer %s has no valid CA certificate, so no root was added; see: chancery status", roots.Name, is.Name)
 		case is.RootsPEM == "":
 			return fmt.Errorf("issuer %s has no valid CA certificate; if it was just created, retry shortly, otherwise see: chancery status", is.Name)
 		case is.RootElsewhere != "":
