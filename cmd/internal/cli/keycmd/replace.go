@@ -71,7 +71,7 @@ func printReplaced(s *cmdutil.Session, op *wire.Operation) error {
 	if err := s.Print(view); err != nil {
 		return err
 	}
-	if s.IsSet("wait") || op.Plan || op.Error != nil || op.Committed == nil || len(op.Versions) == 0 {
+	if s.IsSet("wait") || op.Plan || op.Error != nil || op.Committed == nil || len(op.Versions) == 0 || s.Ctx.Err() != nil {
 		return nil
 	}
 	return awaitParentCRLs(s, op)
@@ -88,6 +88,10 @@ func awaitParentCRLs(s *cmdutil.Session, op *wire.Operation) error {
 		issuer, err = s.Conn.Issuer(s.Ctx, issuer.Parent)
 	}
 	if code := wire.CodeOf(err); code == wire.IssuerNotFound || code == wire.Denied {
+		return nil
+	}
+	if err != nil {
+		s.Notef("warning: cannot check whether %s is a CA that its parent's CRL must list: %v", s.Arg(0), err)
 		return nil
 	}
 	for i := 0; err == nil && i < len(issuer.CAs); i++ {
