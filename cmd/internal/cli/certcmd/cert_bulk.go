@@ -142,8 +142,12 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	b.sparesNodes = s.String("profile") == ""
 	b.spares = b.sparesNodes && !s.Bool("ca-cert")
 	mistakes, err := selectMany(s, c, b)
-	if err == nil && (s.String("file") != "" || filtersReportKeys(s, b.reason) || b.hasLapsed) {
+	if err == nil && (s.String("file") != "" || filtersReportKeys(s, b.reason)) {
 		err = selectEnded(s, c, in, b)
+	} else if err == nil && b.hasLapsed {
+		if err := selectEnded(s, c, in, b); err != nil { // the valid certificates must still be revoked
+			mistakes = append(mistakes, fmt.Errorf("cannot check the expired certificates: %w", err))
+		}
 	}
 	if err != nil {
 		return err

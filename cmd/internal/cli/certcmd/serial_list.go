@@ -73,7 +73,11 @@ func isOwnSerial(text string) bool {
 
 // couldBeSerial reports whether text resembles a serial number, or is a short one of a CA that counts.
 func couldBeSerial(text string) bool {
-	return resemblesSerial(text) || (len(text) <= maxSerialDigits && parseImportedSerial(text) != "")
+	const minDamagedLength = 38 // shorter text with a typo is rather another ID
+	if parseImportedSerial(text) == "" {
+		return isOwnSerial(text) || (len(text) >= minDamagedLength && resemblesSerial(text))
+	}
+	return len(text) <= maxSerialDigits || resemblesSerial(text)
 }
 
 func allResembleSerials(values []string) bool {

@@ -29,6 +29,7 @@ func TestValuesOnLine(t *testing.T) {
 		"S1,TYPO,web.test":           "S1 TYPO?",
 		"S1,replaced by IMPORTED":    "S1 IMPORTED?",
 		"1000,1001 1002":             "1000 1001 1002? 1001? 1002?",
+		"S1,web,i-0123456789abcdef0": "S1",
 		"S1,TYPO":                    "S1 TYPO",
 		"S1,IMPORTED,S2":             "S1 IMPORTED S2",
 		"IMPORTED,UUID":              "IMPORTED UUID?",
