@@ -64,7 +64,7 @@ var readArguments = map[string]string{
 	"issuer affected":   "corp --node n3",
 	"issuer show":       "corp",
 	"jwt verify":        "--key web $(cat jwt)",
-	"key export":        "files",
+	"key export":        "files --format jwks",
 	"key history":       "files",
 	"key policy get":    "files",
 	"key show":          "files",

@@ -78,8 +78,8 @@ func TestCRLMetricsContinueWithEarlierCACertificate(t *testing.T) {
 	if _, exported := got["chancery_pki_crl_entries corp"]; !exported {
 		t.Error("corp still signs CRLs, but has no metrics for them")
 	}
-	if left, exported := got["chancery_pki_ca_certificate_expires_seconds corp n1"]; exported {
-		t.Errorf("the expired certificate still has the metric %v", left)
+	if left, exported := got["chancery_pki_ca_certificate_expires_seconds corp n1"]; !exported || left >= 0 {
+		t.Errorf("corp cannot issue, but its expiry metric is %v (exported: %t), which ends the alert", left, exported)
 	}
 }
 

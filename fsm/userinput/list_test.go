@@ -52,7 +52,7 @@ func TestListRefuses(t *testing.T) {
 // A long list takes memory in proportion: a value does not keep its line.
 func TestListKeepsValuesOnly(t *testing.T) {
 	items, err := List("f", []byte(strings.Repeat("aa,"+strings.Repeat("x", 1000)+"\n", 1000)))
-	if err != nil || len(items) != 1000 || items[999] != (Item{1000, "aa"}) {
+	if err != nil || len(items) != 1000 || items[999] != (Item{Line: 1000, Value: "aa", Rest: strings.Repeat("x", 1000)}) {
 		t.Fatalf("%d items, %v", len(items), err)
 	}
 }

@@ -106,7 +106,8 @@ func TestExportReadsOnlyAFewPagesAhead(t *testing.T) {
 			lines += bytes.Count(p, []byte("\n"))
 			return len(p), nil
 		}))
-		if code != 0 || lines != wantLines || mostHeld > 8*wire.MaxListLimit {
+		// The journal of the former node n0 is missing.
+		if code != cmdutil.ExitCheckFailed || lines != wantLines || mostHeld > 8*wire.MaxListLimit {
 			t.Errorf("%q: got exit code %d and %d lines, and %d records were held", flags, code, lines, mostHeld)
 		}
 	}
