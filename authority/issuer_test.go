@@ -70,7 +70,7 @@ func TestCreateIssuer(t *testing.T) {
 }
 
 func TestRotatingRootWarnsThatVerifiersLackIt(t *testing.T) {
-	_, s := buildPKI(t)
+	_, s := buildPKIWithFormat(t, command.Format9) // later, the earlier version keeps certifying its CAs
 	for key, want := range map[string]bool{"root": true, "corp": false} {
 		r, err := s.Rotate(ctx, as("admin"), authority.RotateSpec{Key: key})
 		if warns := strings.Contains(strings.Join(r.Warnings, "\n"), "new root certificate"); err != nil || warns != want {

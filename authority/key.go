@@ -239,6 +239,10 @@ func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Res
 		if next.Alg != k.Alg {
 			warnings = append(warnings, algorithmChangeWarnings(v, k, next.Alg)...)
 		}
+		if is := v.Issuer(k.ID); is != nil && is.Kind == lifecycle.RootIssuer && !v.KeepsCAsAfterRotation(k.ID) {
+			warnings = append(warnings, "the new version is a new root certificate, which verifiers do not trust yet: before a CA below it rotates, "+
+				"install the roots from chancery issuer show "+string(k.ID)+" --roots FILE everywhere")
+		}
 		if c.Sharing != nil && k.Policy.RotateEvery > 0 {
 			warnings = append(warnings, "the key still rotates every "+k.Policy.RotateEvery.String()+": if verifiers pin it, set rotate_every to 0 with chancery key policy set")
 		}
