@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -65,7 +66,15 @@ func RunArgs(t *testing.T, handle http.HandlerFunc, args ...string) Result {
 
 // RunUntilTimeout is like Run, for commands that time out. It uses a fake clock, which advances
 // only while both the command and the node are blocked.
-func RunUntilTimeout(t *testing.T, handle http.HandlerFunc, line string) (got Result) {
+func RunUntilTimeout(t *testing.T, handle http.HandlerFunc, line string) Result {
+	t.Helper()
+	var out, errOut bytes.Buffer
+	code := RunWithStreams(t, handle, line, &out, &errOut)
+	return Result{code, out.String(), errOut.String()}
+}
+
+// RunWithStreams is RunUntilTimeout with the caller's stdout and stderr. It returns the exit code.
+func RunWithStreams(t *testing.T, handle http.HandlerFunc, line string, out, errOut io.Writer) (code int) {
 	t.Helper()
 	t.Setenv("CHANCERY_CONFIG_DIR", t.TempDir())
 	cmdutil.DialNode = memnet.Dial
@@ -76,11 +85,9 @@ func RunUntilTimeout(t *testing.T, handle http.HandlerFunc, line string) (got Re
 		defer node.Close()
 		// The timeout is no multiple of a polling interval, so it never expires during a request.
 		args := strings.Fields("chancery " + line + " --timeout 2513ms --addr " + node.URL)
-		var out, errOut bytes.Buffer
-		code := root.RunContext(t.Context(), args, strings.NewReader(""), &out, &errOut)
-		got = Result{code, out.String(), errOut.String()}
+		code = root.RunContext(t.Context(), args, strings.NewReader(""), out, errOut)
 	})
-	return got
+	return code
 }
 
 // Respond writes v as a node's JSON response.

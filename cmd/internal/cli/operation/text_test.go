@@ -104,10 +104,11 @@ func TestTextGolden(t *testing.T) {
 		t.Setenv("COLUMNS", strconv.Itoa(columns))
 		var screen strings.Builder
 		for _, c := range textScenarios {
-			got := clitest.RunUntilTimeout(t, c.node, c.line+" -o text")
-			fmt.Fprintf(&screen, "# %s\n$ chancery %s\n%s%s[exit %d]\n\n", c.name, c.line, got.Stdout, got.Stderr, got.Code)
-			if piped := clitest.RunUntilTimeout(t, c.node, c.line); piped.Code != got.Code {
-				t.Errorf("%s: exit code %d as text, and %d in a pipe", c.name, got.Code, piped.Code)
+			fmt.Fprintf(&screen, "# %s\n$ chancery %s\n", c.name, c.line)
+			code := clitest.RunWithStreams(t, c.node, c.line+" -o text", &screen, &screen)
+			fmt.Fprintf(&screen, "[exit %d]\n\n", code)
+			if piped := clitest.RunUntilTimeout(t, c.node, c.line); piped.Code != code {
+				t.Errorf("%s: exit code %d as text, and %d in a pipe", c.name, code, piped.Code)
 			}
 		}
 		golden := filepath.Join("testdata", fmt.Sprintf("text-%d.golden", columns))
