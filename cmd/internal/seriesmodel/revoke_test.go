@@ -1,6 +1,7 @@
 package seriesmodel
 
 import (
+	"bytes"
 	"encoding/base64"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/cmd/internal/cli/root"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -305,7 +307,14 @@ func (w *world) byListFile(r *revocationRequest, target *certificate) bool {
 // byFilter selects the matching certificates whose status the revocation would change, or whose key it
 // would report.
 func (w *world) byFilter(r *revocationRequest, value string, match func(*certificate) bool) bool {
+	var late []string
+	if r.selector == "--name" || r.selector == "--requester" {
+		late = w.lateSerials()
+	}
 	r.selected = w.judge.find(func(c *certificate) bool {
+		if w.judge.expired(c) && slices.Contains(late, w.files[c].serial) {
+			return match(c) && w.judge.dismisses(r.reason, c)
+		}
 		reportsKey := r.reason == keyCompromise && !r.onlySelected && !c.key.reported
 		return match(c) && c.onRecord() && !w.judge.expired(c) && (reportsKey || statusAfter(c, r.reason) != c.status)
 	})
@@ -394,4 +403,14 @@ func (w *world) release() bool {
 	}
 	w.judge.recordRelease(c, w.observe())
 	return true
+}
+
+// lateSerials returns what cert list reports as late. That is an input here: package renewalfleet judges it.
+func (w *world) lateSerials() []string {
+	args := []string{"chancery", "cert", "list", "--status", "late", "--addr", w.server.URL, "--token-file", w.tokenFile, "-o", "name"}
+	var stdout, stderr bytes.Buffer
+	if code := root.RunContext(w.t.Context(), args, strings.NewReader(""), &stdout, &stderr); code != 0 {
+		w.t.Fatalf("cert list exited with %d: %s", code, &stderr)
+	}
+	return strings.Fields(stdout.String())
 }

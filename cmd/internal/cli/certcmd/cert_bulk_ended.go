@@ -30,10 +30,12 @@ func (b *bulk) addUnreported(c *wire.Certificate) {
 }
 
 // addLapsed is add for the expired certificates that match the filters and are still reported as late, if
-// the reason dismisses them.
+// the reason dismisses them. It needs a filter that specifies their holder, because a broader revocation
+// must not end the alert about a service that has stopped renewing.
 func addLapsed(s *cmdutil.Session, c *client.Client, b *bulk, filters []client.Option) error {
 	now := wire.AsTime(time.Now()).Instant()
-	if !b.reason.Dismisses(now, now) {
+	specifiesHolder := s.String("name") != "" || s.String("requester") != ""
+	if !specifiesHolder || !b.reason.Dismisses(now, now) {
 		return nil
 	}
 	return client.All(func(page ...client.Option) (wire.List[wire.Certificate], error) {

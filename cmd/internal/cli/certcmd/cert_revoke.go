@@ -89,7 +89,8 @@ func newCmdCertRevoke() *cmdutil.Command {
 			Imported certificates of different CAs can have the same serial number. When you revoke
 			by serial number or with --file, use --issuer to specify the CA.
 
-			Filters select unexpired certificates, and expired ones that are reported as late. For keyCompromise, that includes those that were
+			Filters select unexpired certificates. --name and --requester also dismiss expired ones
+			that are reported as late. For keyCompromise, filters include those that were
 			revoked for another reason, so that their keys stop too.
 
 			When you use --file or filters, the command asks for confirmation. By default, --file
