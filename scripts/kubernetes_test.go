@@ -261,7 +261,7 @@ func TestKubernetesUnitTrustsFormerKey(t *testing.T) {
 	if err := os.Mkdir(filepath.Dir(former), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(former, nil, 0o600); err != nil {
+	if err := os.WriteFile(former, []byte("a public key\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	script := strings.NewReplacer("$$", "$", "%S/chancery-consumer", dir).Replace(match[1])

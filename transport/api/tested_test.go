@@ -135,9 +135,11 @@ func TestSiblingConsumerWithoutCRLs(t *testing.T) {
 	c.wantState(op, "key=mesh", lifecycle.VerifierSilent)
 
 	c.report(nil, &wire.ProbeReport{Controls: []string{c.pki.Corp[1].KID}})
-	op = get[wire.Operation](t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed&within=1ms", nil))
-	if !op.Has(wire.AllConfirmed) || !strings.Contains(strings.Join(op.Warnings, " "), "not counted") {
-		t.Errorf("with a machine that only probes: got %+v, want confirmed with a warning", op)
+	// No machine is left that could confirm the revocation.
+	refused(t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed&within=1ms", nil), wire.IllegalTransition)
+	op = get[wire.Operation](t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID), nil))
+	if !strings.Contains(strings.Join(op.Warnings, " "), "not counted") {
+		t.Errorf("with a machine that only probes: got %+v, want a warning", op)
 	}
 
 	get[wire.Confirmed](t, c.ask("edge", "POST", wire.Path(wire.PathConfirmations, "edge"),
