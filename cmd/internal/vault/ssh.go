@@ -77,7 +77,7 @@ func (c *call) sshProfile(role, usage string) (string, error) {
 		return "", nil
 	}
 	return "", wire.Errorf(wire.ProfileNotFound, "unknown role: there is no SSH profile %s-%s or %[2]s", c.target, role).
-		WithHint("check the role's name, or create it: chancery profile set " + c.target + "-" + role + " --file FILE")
+		WithHint("check the role's name, or create it: chancery profile set %s-%s --file FILE", c.target, role)
 }
 
 // findSSHProfile returns the name of a role's profile, or "" if there is none.
