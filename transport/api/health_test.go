@@ -194,7 +194,7 @@ func TestConfirmationNeedsVerifier(t *testing.T) {
 	certificate := c.revoke(c.pki.Issue(1, "a.test"))
 	key := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "corp"), `{"reason": "keyCompromise"}`))
 	for _, op := range []wire.Operation{certificate, key} {
-		refused(t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed", nil), wire.IllegalTransition)
+		_ = refused(t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed", nil), wire.IllegalTransition)
 	}
 }
 

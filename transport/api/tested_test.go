@@ -136,7 +136,7 @@ func TestSiblingConsumerWithoutCRLs(t *testing.T) {
 
 	c.report(nil, &wire.ProbeReport{Controls: []string{c.pki.Corp[1].KID}})
 	// No machine is left that could confirm the revocation.
-	refused(t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed&within=1ms", nil), wire.IllegalTransition)
+	_ = refused(t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed&within=1ms", nil), wire.IllegalTransition)
 	op = get[wire.Operation](t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID), nil))
 	if !strings.Contains(strings.Join(op.Warnings, " "), "not counted") {
 		t.Errorf("with a machine that only probes: got %+v, want a warning", op)

@@ -37,10 +37,10 @@ func (s *Session) CheckTrustFileName(f TrustFile) error {
 
 func (s *Session) trustFileFormat(name string) (fileformat.Format, error) {
 	// certfile also reads formats in which it creates no file, and reports those that it cannot edit.
-	switch existing := fileformat.Inspect(name).Format; {
-	case existing == fileformat.JKS || existing == fileformat.PKCS7 || existing == fileformat.PKCS12:
+	switch existing := fileformat.Inspect(name).Format; existing {
+	case fileformat.JKS, fileformat.PKCS7, fileformat.PKCS12:
 		return existing, nil
-	case existing == fileformat.CRL: // OpenSSL reads roots and CRLs from one file
+	case fileformat.CRL: // OpenSSL reads roots and CRLs from one file
 		return fileformat.PEM, nil
 	}
 	return s.OutputFormat(name, fileformat.PEM, fileformat.DER, fileformat.PKCS12)
