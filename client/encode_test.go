@@ -10,10 +10,10 @@ import (
 
 func TestEncodeKeepsText(t *testing.T) {
 	for name, body := range map[string]any{
-		"Owner":   wire.CreateKey{Owner: "J\xfcrgen"},
-		"Labels":  &wire.CreateKey{Labels: map[string]string{"team": "B\xfcro"}},
-		"Roles":   wire.AddPrincipal{Roles: []string{"admin", "\xff"}},
-		"Comment": wire.Revoke{Comment: "\xff"},
+		"owner":       wire.CreateKey{Owner: "J\xfcrgen"},
+		"labels.team": &wire.CreateKey{Labels: map[string]string{"team": "B\xfcro"}},
+		"roles[1]":    wire.AddPrincipal{Roles: []string{"admin", "\xff"}},
+		"comment":     wire.Revoke{Comment: "\xff"},
 	} {
 		if _, err := encode(body); err == nil || !strings.Contains(err.Error(), name+" is not UTF-8") {
 			t.Errorf("%s: %v", name, err)

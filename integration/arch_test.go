@@ -93,6 +93,10 @@ var arrows = []forbidden{
 		why: "the bytes of the log have one codec with one set of options; a second use would drift from it",
 	},
 	{
+		from: []string{""}, except: []string{"fsm/userinput"}, to: []string{"github.com/go-json-experiment/json"},
+		why: "strict JSON has one set of options, and the library's defaults differ from those of encoding/json",
+	},
+	{
 		from: []string{""}, except: []string{"cmd"}, to: []string{"github.com/urfave/cli/v2"},
 		why: "only the command line parses a command line",
 	},
@@ -137,7 +141,7 @@ func TestClientModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	linked := slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
-	want := []string{"filippo.io/mldsa", modulePath, "github.com/fxamacker/cbor/v2", "github.com/go-jose/go-jose/v4", "github.com/google/uuid", "github.com/x448/float16", "golang.org/x/crypto", "golang.org/x/mod"}
+	want := []string{"filippo.io/mldsa", modulePath, "github.com/fxamacker/cbor/v2", "github.com/go-jose/go-jose/v4", "github.com/go-json-experiment/json", "github.com/google/uuid", "github.com/x448/float16", "golang.org/x/crypto", "golang.org/x/mod"}
 	if !slices.Equal(linked, want) {
 		t.Errorf("the client links %q, and not %q", linked, want)
 	}

@@ -47,9 +47,9 @@ func TestBodiesAsProgramsSendThem(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ name, body, media, want string }{
-		{"Latin-1", strings.ReplaceAll(body, "ü", "\xfc"), wire.TypeJSON, "not UTF-8: see byte 53"},
+		{"Latin-1", strings.ReplaceAll(body, "ü", "\xfc"), wire.TypeJSON, "at byte 53, the body is not UTF-8"},
 		{"Latin-1 that says so", strings.ReplaceAll(body, "ü", "\xfc"), "application/json; charset=ISO-8859-1", `the charset "iso-8859-1"`},
-		{"half of a character", `{"name":"x","roles":[],"comment":"\ud83d"}`, wire.TypeJSON, `\ud83d at byte 34 is half of a character`},
+		{"half of a character", `{"name":"x","roles":[],"comment":"\ud83d"}`, wire.TypeJSON, "at byte 34, the body has an escape that is invalid or half of a character"},
 		{"cut UTF-16", utf16Text(binary.LittleEndian, true, body)[:41], wire.TypeJSON, "cut off in the middle of a character"},
 	} {
 		if e := refused(t, n.ask("admin", "POST", wire.PathPrincipals, c.body, "Content-Type", c.media), wire.Malformed); !strings.Contains(e.Message, c.want) {

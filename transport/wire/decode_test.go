@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -22,21 +23,23 @@ func TestDecodeRefuses(t *testing.T) {
 		code             Code
 	}{
 		{"not json", `hello`, "is not JSON", Malformed},
-		{"cut off", `{"ttl":"5m"`, "cut off", Malformed},
+		{"cut off", `{"ttl":"5m"`, "ends in the middle", Malformed},
 		{"unknown field", `{"tll":"5m"}`, `unknown field "tll"`, Malformed},
 		{"wrong case", `{"TTL":"5m"}`, `"TTL": names are written in lower case`, Malformed},
 		{"folded by unicode", "{\"\u212aey\":1}", "unknown field", Malformed},
-		{"wrong type", `{"typ":7}`, `field "typ": a number stands where a string belongs`, Malformed},
-		{"bad duration", `{"ttl":"soon"}`, `"soon" is no duration`, Malformed},
-		{"array", `[1]`, "an object", Malformed},
+		{"wrong type", `{"typ":7}`, `has a number in "typ", where text in quotes belongs`, Malformed},
+		{"bad duration", `{"ttl":"soon"}`, `in "ttl": "soon" is no duration`, Malformed},
+		{"array", `[1]`, "not a JSON object", Malformed},
 		{"null", `null`, "not a JSON object", Malformed},
-		{"string", `"x"`, "not an object", Malformed},
-		{"trailing", `{"ttl":"5m"} {}`, "after the JSON object", Malformed},
-		{"trailing brace", `{"ttl":"5m"}}`, "after the JSON object", Malformed},
-		{"twice", `{"ttl":"5m","ttl":"9m"}`, `"ttl" stands twice`, Malformed},
-		{"twice escaped", `{"ttl":"5m","t\u0074l":"9m"}`, "stands twice", Malformed},
-		{"twice inside", `{"claims":{"sub":"a","sub":"b"}}`, `"sub" stands twice`, Malformed},
-		{"twice after a list", `{"claims":[{"a":[1,2],"b":{},"a":0}]}`, `"a" stands twice`, Malformed},
+		{"string", `"x"`, "not a JSON object", Malformed},
+		{"trailing", `{"ttl":"5m"} {}`, "after the end of the JSON value", Malformed},
+		{"trailing brace", `{"ttl":"5m"}}`, "after the end of the JSON value", Malformed},
+		{"twice", `{"ttl":"5m","ttl":"9m"}`, `"ttl" for the second time`, Malformed},
+		{"twice escaped", `{"ttl":"5m","t\u0074l":"9m"}`, "for the second time", Malformed},
+		{"twice inside", `{"claims":{"sub":"a","sub":"b"}}`, `"claims.sub" for the second time`, Malformed},
+		{"twice after a list", `{"claims":[{"a":[1,2],"b":{},"a":0}]}`, `"claims[0].a" for the second time`, Malformed},
+		{"not UTF-8", "{\"claims\":{\"sub\":\"J\xfcrgen\"}}", "at byte 19, the body is not UTF-8", Malformed},
+		{"half of a character", `{"claims":{"sub":"\ud83d"}}`, "half of a character", Malformed},
 		{"too deep", deep(MaxDepth), "nested deeper than 16", Malformed},
 		{"far too deep", deep(100_000), "nested deeper than 16", Malformed},
 		{"too large", `{"typ":"` + strings.Repeat("x", 300_000) + `"}`, "more than 262144 bytes", TooLarge},
@@ -77,7 +80,7 @@ func TestDecodeManyNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := Decode(strings.NewReader(b.String()+`"n17":1}}`), 1<<20, &v)
-	if err == nil || !strings.Contains(err.Error(), `"n17" stands twice`) {
+	if err == nil || !strings.Contains(err.Error(), `"claims.n17" for the second time`) {
 		t.Fatalf("a duplicate among many = %v", err)
 	}
 }
@@ -127,6 +130,10 @@ func FuzzDecode(f *testing.F) {
 		if len(bytes.Trim(b, " \t\r\n")) > 0 && !json.Valid(b) {
 			t.Fatalf("accepted %q, which is no JSON", b)
 		}
+		var standard SignRequest
+		if json.Unmarshal(b, &standard) == nil && !reflect.DeepEqual(v, standard) {
+			t.Fatalf("%q gives %+v, but %+v with encoding/json", b, v, standard)
+		}
 		out, err := json.Marshal(v)
 		if err != nil {
 			t.Fatal(err)
@@ -155,21 +162,18 @@ func BenchmarkDecode(b *testing.B) {
 	}
 }
 
-func BenchmarkScan(b *testing.B) {
-	body, err := json.Marshal(SetPolicy{Policy: lifecycle.DefaultPolicy(lifecycle.ForArtifact, lifecycle.ES256)})
-	if err != nil {
-		b.Fatal(err)
-	}
+func BenchmarkDecodeSignRequest(b *testing.B) {
+	body := []byte(`{"digest":"47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=","hash":"SHA-256","format":"raw"}`)
 	b.ReportAllocs()
 	for b.Loop() {
-		if scan(body).tooDeep {
-			b.Fatal("too deep")
+		if err := DecodeBytes(body, MaxAdminBytes, new(SignRequest)); err != nil {
+			b.Fatal(err)
 		}
 	}
 }
 
 func TestDecodeMarksUnrecognizedFields(t *testing.T) {
-	for body, want := range map[string]bool{`{"color":"red"}`: true, `{"Name":"a"}`: true, `{"name":1}`: false, `{`: false} {
+	for body, want := range map[string]bool{`{"color":"red"}`: true, `{"Name":"a"}`: true, `{"":1}`: true, `{"name":1}`: false, `{`: false} {
 		err := DecodeBytes([]byte(body), MaxAdminBytes, new(CreateKey))
 		if e, ok := errors.AsType[*Error](err); !ok || e.Unrecognized != want {
 			t.Errorf("%s: got %#v, want Unrecognized = %t", body, err, want)
