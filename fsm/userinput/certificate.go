@@ -18,11 +18,6 @@ const (
 	MaxCredentialFile  = 68 << 10  // an identity provider's token of 32 KiB, saved as UTF-16
 )
 
-// MaxTokenFile is a token file size that the clients of every release accept.
-//
-// Deprecated: Use [MaxCredentialFile].
-const MaxTokenFile = 8 << 10
-
 // Certificates returns all certificates of a file in their order. The file may be PEM, DER or
 // PKCS#7.
 func Certificates(name string, b []byte) ([]*x509.Certificate, error) {
