@@ -37,9 +37,6 @@ func TestBodiesAsProgramsSendThem(t *testing.T) {
 		{"charset", body, "application/json; charset=UTF-8"},
 		{"quoted charset", body, `Application/JSON;charset="utf-8"`},
 		{"blanks around it", "\r\n\t " + body + " \r\n", wire.TypeJSON},
-		{"UTF-16 of PowerShell", utf16Text(binary.LittleEndian, true, body), "application/json; charset=utf-16"},
-		{"UTF-16 without a mark", utf16Text(binary.LittleEndian, false, body), wire.TypeJSON},
-		{"UTF-16, the other order", utf16Text(binary.BigEndian, true, body), wire.TypeJSON},
 	} {
 		r := n.ask("admin", "POST", wire.PathPrincipals, c.body, wire.HeaderRequestID, strings.ToUpper(id), "Content-Type", c.media)
 		if op := get[wire.Operation](t, r); r.header.Get(wire.HeaderReplayed) != "true" || op.Subject != "deploy" {
@@ -50,7 +47,9 @@ func TestBodiesAsProgramsSendThem(t *testing.T) {
 		{"Latin-1", strings.ReplaceAll(body, "ü", "\xfc"), wire.TypeJSON, "at byte 53, the body is not UTF-8"},
 		{"Latin-1 that says so", strings.ReplaceAll(body, "ü", "\xfc"), "application/json; charset=ISO-8859-1", `the charset "iso-8859-1"`},
 		{"half of a character", `{"name":"x","roles":[],"comment":"\ud83d"}`, wire.TypeJSON, "at byte 34, the body has an escape that is invalid or half of a character"},
-		{"cut UTF-16", utf16Text(binary.LittleEndian, true, body)[:41], wire.TypeJSON, "cut off in the middle of a character"},
+		{"UTF-16 of PowerShell", utf16Text(binary.LittleEndian, true, body), "application/json; charset=utf-16", `the charset "utf-16"`},
+		{"UTF-16 without a mark", utf16Text(binary.LittleEndian, false, body), wire.TypeJSON, "the body is not UTF-8"},
+		{"UTF-16, the other order", utf16Text(binary.BigEndian, true, body), wire.TypeJSON, "the body is not UTF-8"},
 	} {
 		if e := refused(t, n.ask("admin", "POST", wire.PathPrincipals, c.body, "Content-Type", c.media), wire.Malformed); !strings.Contains(e.Message, c.want) {
 			t.Errorf("%s: %q does not say %q", c.name, e.Message, c.want)
