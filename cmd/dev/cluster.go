@@ -17,9 +17,9 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/daemon"
-	"github.com/chancery-project/chancery/cmd/shell"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/osfile"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/client/config"
-	"github.com/chancery-project/chancery/cmd/shell"
 	"github.com/chancery-project/chancery/fsm/osfile"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
