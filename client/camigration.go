@@ -2,15 +2,11 @@ package client
 
 import (
 	"context"
-	"crypto"
 	"crypto/sha256"
 	"crypto/x509"
-	"encoding/base64"
 	"encoding/hex"
 	"fmt"
 	"slices"
-
-	"github.com/go-jose/go-jose/v4"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -33,10 +29,10 @@ func (c *Client) MoveIssuer(ctx context.Context, issuer string, r wire.MoveIssue
 
 // CertificateStatusByIssuer is CertificateStatus for a certificate with any serial number, such
 // as one that a CA issued before it was imported. It identifies a stored or imported certificate by
-// its fingerprint; older nodes do so only for an imported one. Like OCSP, it identifies any other by
-// issuer and serial number, and does not verify it. The status of a certificate that the cluster has
-// no record of is revoked, on hold or unknown. If it is not revoked, and a different certificate was
-// imported with its issuer name and serial number, the error has the code wire.CertificateNotFound.
+// its fingerprint. Like OCSP, it identifies any other by issuer and serial number, and does not
+// verify it. The status of a certificate that the cluster has no record of is revoked, on hold or
+// unknown. If it is not revoked, and a different certificate was imported with its issuer name and
+// serial number, the error has the code wire.CertificateNotFound.
 func (c *Client) CertificateStatusByIssuer(ctx context.Context, cert *x509.Certificate, opts ...Option) (*CertificateStatus, error) {
 	facts, err := lifecycle.ReadCertificate(cert.Raw) // callers may have set no other field
 	if err != nil {
@@ -82,16 +78,7 @@ func (c *Client) CertificateStatusInChain(ctx context.Context, cert, signer *x50
 		return c.statusByHash(ctx, cert, cert.Raw, opts)
 	}
 	// A fingerprint would miss a revoked certificate whose ECDSA signature was re-encoded.
-	byKey, err := c.statusByHash(ctx, cert, signer.RawSubjectPublicKeyInfo, opts)
-	if err != nil || byKey.Issuer != "" || byKey.Status != wire.Unknown {
-		return byKey, err
-	}
-	// Older nodes find a CA only by its name, but they report its kid.
-	byName, err := c.statusByHash(ctx, cert, cert.RawIssuer, opts)
-	if err != nil || byName.hasIssuerKey(signer) {
-		return byName, err
-	}
-	return byKey, nil
+	return c.statusByHash(ctx, cert, signer.RawSubjectPublicKeyInfo, opts)
 }
 
 // statusByHash requests the status of cert by its serial number and the hash of id. See wire.IssuedBySubject.
@@ -107,10 +94,4 @@ func (c *Client) statusByHash(ctx context.Context, cert *x509.Certificate, id []
 func (s *CertificateStatus) isAboutOther(cert *x509.Certificate) bool {
 	sum := sha256.Sum256(cert.Raw)
 	return s.FingerprintSHA256 != "" && s.FingerprintSHA256 != hex.EncodeToString(sum[:])
-}
-
-// hasIssuerKey reports whether s is about a certificate that the key of ca signed.
-func (s *CertificateStatus) hasIssuerKey(ca *x509.Certificate) bool {
-	kid, err := (&jose.JSONWebKey{Key: ca.PublicKey}).Thumbprint(crypto.SHA256)
-	return err == nil && base64.RawURLEncoding.EncodeToString(kid) == string(s.IssuerKID)
 }

@@ -76,14 +76,13 @@ type statusLookup struct {
 
 // checkChains succeeds if the peer's certificate is good, and one of its chains has no revoked link.
 func (s *statusCache) checkChains(chains [][]*x509.Certificate) error {
-	leaf, err := s.checkLeaf(chains[0][0])
-	if err != nil {
+	if err := s.checkLeaf(chains[0][0]); err != nil {
 		return err
 	}
 	var first error
 	checked := map[statusKey]error{}
 	for _, chain := range chains {
-		err := s.checkChain(chain, leaf, checked)
+		err := s.checkChain(chain, checked)
 		if err == nil {
 			return nil
 		}
@@ -92,28 +91,26 @@ func (s *statusCache) checkChains(chains [][]*x509.Certificate) error {
 	return first
 }
 
-func (s *statusCache) checkLeaf(cert *x509.Certificate) (*CertificateStatus, error) {
+func (s *statusCache) checkLeaf(cert *x509.Certificate) error {
 	status, err := s.get(statusKey{cert: sha256.Sum256(cert.Raw)}, func() (*CertificateStatus, error) {
 		return s.client.CertificateStatusByIssuer(context.Background(), cert)
 	})
 	switch {
 	case err != nil:
-		return nil, err
+		return err
 	case !status.Good() && status.Status != wire.Unverifiable:
-		return nil, fmt.Errorf("its status is %s", status.Status)
+		return fmt.Errorf("its status is %s", status.Status)
+	case status.FingerprintSHA256 == "": // anyone can copy an issuer name and a serial number
+		return errors.New("its status has no fingerprint, so it may be about another certificate")
 	case status.Deadline != nil && (status.Deadline.Passed || time.Now().UnixMilli() >= int64(status.Deadline.At)):
-		return nil, fmt.Errorf("its chain is no longer valid: %s", status.Deadline.Detail)
+		return fmt.Errorf("its chain is no longer valid: %s", status.Deadline.Detail)
 	}
-	return status, nil
+	return nil
 }
 
 // checkChain checks the CA certificates of chain. It starts at the top, so that nothing that a
 // revoked CA has signed causes a lookup. checked has the results from the handshake's other chains.
-func (s *statusCache) checkChain(chain []*x509.Certificate, leaf *CertificateStatus, checked map[statusKey]error) error {
-	matchedByName := leaf.FingerprintSHA256 == "" // by an older node
-	if matchedByName && len(chain) > 1 && !leaf.hasIssuerKey(chain[1]) {
-		return fmt.Errorf("%s issued its serial number, but another key signed it", leaf.Issuer)
-	}
+func (s *statusCache) checkChain(chain []*x509.Certificate, checked map[statusKey]error) error {
 	cas := chain[1:]
 	for i, ca := range slices.Backward(cas) {
 		key := statusKey{cert: sha256.Sum256(ca.Raw), inChain: true}

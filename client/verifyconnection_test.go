@@ -139,7 +139,7 @@ func TestVerifyConnectionCaches(t *testing.T) {
 		cache := &statusCache{client: c, maxAge: time.Minute, limit: 3}
 		n.report(wire.Good, nil)
 		for serial := range int64(5) {
-			if _, err := cache.checkLeaf(n.issue(10 + serial).Leaf); err != nil {
+			if err := cache.checkLeaf(n.issue(10 + serial).Leaf); err != nil {
 				t.Error(err)
 			}
 		}
@@ -215,31 +215,28 @@ func TestVerifyConnectionChecksPresentedChain(t *testing.T) {
 		}
 		for _, tt := range []struct {
 			name      string
-			olderNode bool
 			chains    []chain
 			statuses  statuses
 			wantError string
 		}{
-			{"no revocation", false, []chain{crossed}, statuses{}, ""},
-			{"copied serial number", false, []chain{{copied, twin, root}}, statuses{}, "different certificate"},
-			{"revoked earlier certificate", false, []chain{{leaf, earlier, root}}, statuses{link(earlier, root): by(root, wire.Revoked)}, "revoked"},
-			{"the CA's other certificate", false, []chain{direct}, statuses{link(earlier, root): by(root, wire.Revoked)}, ""},
-			{"hold", false, []chain{direct}, statuses{link(web, root): by(root, wire.CertificateOnHold)}, "on_hold"},
-			{"indeterminate", false, []chain{direct}, statuses{link(web, root): {Status: wire.Indeterminate}}, "indeterminate"},
-			{"invalid response", false, []chain{direct}, statuses{link(web, root): {Status: "fine"}}, "in its chain"},
-			{"external CA's CRL", false, []chain{direct}, statuses{link(web, root): {Status: wire.Revoked}}, "revoked"},
-			{"revoked cross-certificate", false, []chain{crossed}, statuses{link(cross, other): by(other, wire.Revoked)}, "revoked"},
-			{"second chain", false, []chain{crossed, direct}, statuses{link(cross, other): by(other, wire.Revoked)}, ""},
-			{"revoked trust anchor", false, []chain{{leaf, earlier}}, statuses{subject(earlier, earlier.Raw): by(root, wire.Revoked)}, "revoked"},
-			{"revoked namesake", false, []chain{direct}, statuses{name(web): by(other, wire.Revoked)}, ""},
-			{"too long", false, []chain{slices.Concat(long, chain{root})}, statuses{}, "more than 32"},
-			{"no revocation", true, []chain{direct}, statuses{name(web): by(root, wire.Good)}, ""},
-			{"copied serial number", true, []chain{{copied, twin, root}}, statuses{}, "another key"},
-			{"revoked cross-certificate", true, []chain{crossed}, statuses{name(cross): by(other, wire.Revoked)}, "revoked"},
+			{"no revocation", []chain{crossed}, statuses{}, ""},
+			{"copied serial number", []chain{{copied, twin, root}}, statuses{}, "different certificate"},
+			{"revoked earlier certificate", []chain{{leaf, earlier, root}}, statuses{link(earlier, root): by(root, wire.Revoked)}, "revoked"},
+			{"the CA's other certificate", []chain{direct}, statuses{link(earlier, root): by(root, wire.Revoked)}, ""},
+			{"hold", []chain{direct}, statuses{link(web, root): by(root, wire.CertificateOnHold)}, "on_hold"},
+			{"indeterminate", []chain{direct}, statuses{link(web, root): {Status: wire.Indeterminate}}, "indeterminate"},
+			{"invalid response", []chain{direct}, statuses{link(web, root): {Status: "fine"}}, "in its chain"},
+			{"external CA's CRL", []chain{direct}, statuses{link(web, root): {Status: wire.Revoked}}, "revoked"},
+			{"revoked cross-certificate", []chain{crossed}, statuses{link(cross, other): by(other, wire.Revoked)}, "revoked"},
+			{"second chain", []chain{crossed, direct}, statuses{link(cross, other): by(other, wire.Revoked)}, ""},
+			{"revoked trust anchor", []chain{{leaf, earlier}}, statuses{subject(earlier, earlier.Raw): by(root, wire.Revoked)}, "revoked"},
+			{"revoked namesake", []chain{direct}, statuses{name(web): by(other, wire.Revoked)}, ""},
+			{"too long", []chain{slices.Concat(long, chain{root})}, statuses{}, "more than 32"},
+			{"status without a fingerprint", []chain{direct}, statuses{subject(leaf, leaf.Raw): by(web, wire.Good)}, "no fingerprint"},
 		} {
 			stored := by(web, wire.Good)
-			if !tt.olderNode {
-				stored.FingerprintSHA256 = fmt.Sprintf("%x", sha256.Sum256(leaf.Raw))
+			stored.FingerprintSHA256 = fmt.Sprintf("%x", sha256.Sum256(leaf.Raw))
+			if _, ok := tt.statuses[subject(leaf, leaf.Raw)]; !ok {
 				tt.statuses[subject(leaf, leaf.Raw)] = stored
 			}
 			tt.statuses[name(leaf)] = stored
@@ -250,7 +247,7 @@ func TestVerifyConnectionChecksPresentedChain(t *testing.T) {
 			verify, peer := c.VerifyConnection(time.Minute), tls.ConnectionState{VerifiedChains: tt.chains}
 			err := verify(peer)
 			if (err == nil) != (tt.wantError == "") || !strings.Contains(fmt.Sprint(err), tt.wantError) {
-				t.Errorf("%s, older node %t: got %v, want %q", tt.name, tt.olderNode, err, tt.wantError)
+				t.Errorf("%s: got %v, want %q", tt.name, err, tt.wantError)
 			}
 			before := len(n.requests())
 			if err == nil && (verify(peer) != nil || len(n.requests()) != before) {

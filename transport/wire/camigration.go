@@ -31,8 +31,6 @@ const (
 //   - That name followed by the authority key identifier, if several CAs have the name.
 //   - The DER SubjectPublicKeyInfo of its signer, which may be an external CA whose CRL was imported.
 //     The status is unknown unless that key has revoked or held the serial number, or is distrusted.
-//
-// Older nodes recognize only the name and the DER of an imported certificate.
 func IssuedBySubject(issuerHash [sha256.Size]byte, serial lifecycle.RawSerial) string {
 	return "issued-by/" + hex.EncodeToString(issuerHash[:]) + "/" + string(serial)
 }

@@ -278,8 +278,7 @@ type CertificateStatus struct {
 	Deadline *ChainDeadline `json:"deadline,omitempty"` // set if it stops verifying before not_after
 
 	// FingerprintSHA256 is the hash of the stored certificate that the status is about. Compare it,
-	// because anyone can copy an issuer name and a serial number. Older nodes set it only for an
-	// imported certificate.
+	// because anyone can copy an issuer name and a serial number.
 	FingerprintSHA256 string `json:"fingerprint_sha256,omitempty"`
 
 	// IssuerIsRoot is set if the request specified the public key of a root in the cluster's trust set.

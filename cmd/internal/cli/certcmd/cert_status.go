@@ -109,8 +109,6 @@ func fetchStatus(s *cmdutil.Session, n named, opts []client.Option) (*client.Cer
 	switch {
 	case hashDiffers(bySerial.FingerprintSHA256, n.cert.Raw):
 		return byIssuer, err
-	case wire.CodeOf(err) == wire.NotFound: // an older server
-		return bySerial, nil
 	case err != nil:
 		return nil, err
 	case byIssuer.Issuer == "": // a renamed CA, or one that shares its name

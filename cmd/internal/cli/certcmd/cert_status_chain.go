@@ -7,7 +7,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki"
-	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -45,8 +44,8 @@ func checkFileChain(s *cmdutil.Session, n named, status *client.CertificateStatu
 	if err != nil {
 		return nil, cmdutil.CheckFailedf("cannot determine the certificate's status: %v", err)
 	}
-	if status.FingerprintSHA256 == "" { // an older server, which cannot tell where the chain may end
-		return nil, checkSigner(chain, status)
+	if status.FingerprintSHA256 == "" { // anyone can copy an issuer name and a serial number
+		return nil, cmdutil.CheckFailedf("cannot determine the certificate's status: the response has no fingerprint, so it may be about another certificate")
 	}
 	c, err := s.Client()
 	if err != nil {
@@ -73,20 +72,6 @@ func checkFileChain(s *cmdutil.Session, n named, status *client.CertificateStatu
 		}
 	}
 	return nil, nil
-}
-
-// checkSigner fails if chain shows that another key than the one in status signed its first certificate.
-func checkSigner(chain []*x509.Certificate, status *client.CertificateStatus) error {
-	signer := chain[0]
-	if len(chain) > 1 {
-		signer = chain[1]
-	} else if !selfSigned(signer) {
-		return nil
-	}
-	if kid, err := publish.Thumbprint(signer.RawSubjectPublicKeyInfo); err != nil || kid != string(status.IssuerKID) {
-		return cmdutil.CheckFailedf("the certificate is unknown: %s issued the serial number %s, but another key signed this certificate", status.Issuer, status.Serial)
-	}
-	return nil
 }
 
 // casAbove returns the CA certificates above cert that a CRL can revoke. The chain in --issuer-cert

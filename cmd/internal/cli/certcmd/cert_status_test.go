@@ -85,21 +85,11 @@ func TestCAsAbove(t *testing.T) {
 	}
 }
 
-func TestCheckSigner(t *testing.T) {
-	root, twin := pkitest.Root(t, "Root"), pkitest.Root(t, "Root")
+func TestGoodStatusRequiresFingerprint(t *testing.T) {
+	cert := pkitest.Root(t, "Root").Issue(t, "a.test", nil).Cert
 	status := new(client.CertificateStatus)
-	status.IssuerKID = wire.Text(root.KID)
-	for name, c := range map[string]struct {
-		chain []*x509.Certificate
-		good  bool
-	}{
-		"its issuer":  {[]*x509.Certificate{root.Issue(t, "a.test", nil).Cert, root.Cert}, true},
-		"no chain":    {[]*x509.Certificate{root.Issue(t, "a.test", nil).Cert}, true},
-		"a namesake":  {[]*x509.Certificate{twin.Issue(t, "a.test", nil).Cert, twin.Cert}, false},
-		"self-signed": {[]*x509.Certificate{twin.Cert}, false},
-	} {
-		if err := checkSigner(c.chain, status); (err == nil) != c.good {
-			t.Errorf("%s: %v, want good = %t", name, err, c.good)
-		}
+	status.Status = wire.Good
+	if _, err := checkFileChain(nil, named{cert: cert}, status, nil); err == nil {
+		t.Error("a status without a fingerprint was accepted")
 	}
 }
