@@ -44,7 +44,7 @@ type AddPrincipal struct {
 	SSOOnly bool `json:"sso_only,omitempty"`
 
 	// Compromised reports the removed credentials as RevokeSources does, in the same change. It requires
-	// take, an admin of all keys and state format 9.
+	// take, and an admin of all keys.
 	Compromised bool `json:"compromised,omitempty"`
 }
 

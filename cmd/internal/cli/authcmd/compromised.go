@@ -8,7 +8,6 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
-	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -35,18 +34,8 @@ func revokeCredential(s *cmdutil.Session, routine removal, source lifecycle.Sour
 	if !s.Bool("compromised") {
 		return operation.RunFenced(s, routine)
 	}
-	routineSentence := s.Sentence
 	s.Sentence += asCompromised
-	err := operation.RunFenced(s, revokeSources(source))
-	s.Sentence = routineSentence
-	if !needsUpgrade(err) || s.Bool("plan") {
-		return err
-	}
-	// The credential must stop working even if the cluster cannot do the rest.
-	if routineErr := operation.RunFenced(s, routine); routineErr != nil {
-		return errors.Join(routineErr, err)
-	}
-	return derivedRemain(credentialEnded, err)
+	return operation.RunFenced(s, revokeSources(source))
 }
 
 // ungrantCompromised removes and reports credentials in one request, so that one approval applies both.
@@ -87,11 +76,11 @@ func ungrantCompromised(s *cmdutil.Session, routine wire.AddPrincipal) error {
 }
 
 // needsTwoRequests reports whether a removal or a report may succeed although the request for both was
-// refused: the server is older, the credential was already removed, the caller is a team lead, or the
-// report would lock out the admins.
+// refused: the credential was already removed, the caller is a team lead, or the report would lock out
+// the admins.
 func needsTwoRequests(err error) bool {
 	code := wire.CodeOf(err)
-	return needsUpgrade(err) || code == wire.Invalid || code == wire.Denied || code == wire.IllegalTransition
+	return code == wire.Invalid || code == wire.Denied || code == wire.IllegalTransition
 }
 
 // describeAsReport gives op the verb and subject of a separate report, so that scripts get the same
@@ -145,7 +134,7 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 		opts = append(opts, client.Plan())
 	}
 	op, err := revokeSources(sources...)(c, s.Ctx, opts...)
-	status := credentialEnded
+	status := "the credential no longer works"
 	if committed {
 		switch errWait := awaitRemoval(); {
 		case errWait == nil:
@@ -157,13 +146,9 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 			status = "the credential was removed"
 		}
 	}
-	if partial, ok := errors.AsType[*wire.Error](err); ok && partial.Operation != nil {
-		partial.Operation.Effects = slices.Concat(removed.Effects, partial.Operation.Effects)
-		return finishPartial(s, partial)
-	}
 	switch {
 	case err == nil:
-	case removalErr != nil && (wire.CodeOf(err) == wire.IllegalTransition || needsUpgrade(err)):
+	case removalErr != nil && wire.CodeOf(err) == wire.IllegalTransition:
 		return errors.Join(removalErr, err)
 	case removalErr != nil, s.Bool("plan"):
 		return err
@@ -179,40 +164,14 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 func routineProposalWarnings(principal string) []string {
 	return []string{
 		fmt.Sprintf("the credential still works; to end all access of %[1]s at once and permanently, run chancery principal revoke %[1]s --compromised", principal),
-		"the proposal does not report the compromise, which takes state format 9 and an admin of all keys: " +
+		"the proposal does not report the compromise, which takes an admin of all keys: " +
 			"unless this command waits for the approval, run this command again afterwards to revoke what was derived from the credential",
 	}
 }
 
-// finishPartial waits for the fence of a partial revocation, prints it, and returns what remains as an error.
-func finishPartial(s *cmdutil.Session, partial *wire.Error) error {
-	op := partial.Operation
-	err := operation.FinishWith(s, func(last *wire.Operation) error {
-		if op = last; s.Format == output.FormatJSON {
-			return nil // the printed error object contains the operation
-		}
-		return operation.Print(s, op)
-	}, op, nil, wire.Fenced)
-	message := partial.Message
-	if err != nil {
-		message += ". Also, " + err.Error()
-	}
-	return &cmdutil.Error{Cause: partial, ErrorInfo: cmdutil.ErrorInfo{Message: message, Operation: op}}
-}
-
-func needsUpgrade(err error) bool {
-	refused, ok := errors.AsType[*wire.Error](err)
-	return ok && (refused.Code == wire.FormatTooLow || refused.MayNeedNewerServer())
-}
-
-const credentialEnded = "the credential no longer works"
-
 // derivedRemain gives the status of a credential, and explains that what was derived from it still works.
 func derivedRemain(status string, err error) error {
 	hint := "run this command again, as an admin with another credential if you used the revoked one"
-	if needsUpgrade(err) {
-		hint = "upgrade every node, run chancery cluster raise-format and repeat this command; until then, use chancery cert revoke --requester NAME"
-	}
 	return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: hint,
 		Message: status + ", but what was derived from it is still valid: " + err.Error()}}
 }
