@@ -117,11 +117,6 @@ func (c *Client) checkRead(cl *call, change *command.Change) error {
 	if err != nil || compose.MatchesRead(digest, requested, change.Base.Content) {
 		return err
 	}
-	var old command.AddIDP
-	if _, ok := requested.(*command.AddIDP); ok && command.Unmarshal(change.Base.Content, &old) == nil && old.Source == lifecycle.FixedKeys && len(old.Keys) == 0 {
-		return wire.Errorf(wire.FormatTooLow, "the change was not signed, because a cluster below format %d cannot confirm the keys that it reported for identity provider %s", command.Format6, old.Name).
-			WithHint("specify the provider's keys in jwks, or upgrade every node and run chancery cluster raise-format")
-	}
 	return wire.Errorf(wire.PreconditionFailed, "the stored object differs from what this client last read, so the change was not signed").
 		WithHint("run the command again; if no other request has changed the object, check the nodes for a compromise")
 }

@@ -65,7 +65,6 @@ func TestSetClusterSignsOnlyWhatWasRead(t *testing.T) {
 	}
 }
 
-// A cluster below format 6 omits a provider's keys from the base.
 func TestProviderKeysFromReadNeedBase(t *testing.T) {
 	stored := command.AddIDP{Name: "ci", Issuer: "https://ci.test", Source: lifecycle.FixedKeys}
 	change := &command.Change{Body: &stored, Base: command.Base{Content: command.Marshal(stored)}}
@@ -74,7 +73,7 @@ func TestProviderKeysFromReadNeedBase(t *testing.T) {
 		t.Errorf("with the caller's own keys: %v", err)
 	}
 	read.Keys = []wire.IDPKey{{KID: "a", PublicKey: "AA=="}}
-	if err := new(Client).checkRead(newCall("", "", []Option{BasedOn(&read)}), change); wire.CodeOf(err) != wire.FormatTooLow {
-		t.Errorf("with keys from the read: got %v, want format_too_low", err)
+	if err := new(Client).checkRead(newCall("", "", []Option{BasedOn(&read)}), change); wire.CodeOf(err) != wire.PreconditionFailed {
+		t.Errorf("with keys from the read: got %v, want precondition_failed", err)
 	}
 }

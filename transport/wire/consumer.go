@@ -23,7 +23,7 @@ type RegisterConsumer struct {
 	// Ephemeral excuses machines whose confirmation has expired, such as deleted pods.
 	Ephemeral bool `json:"ephemeral,omitempty"`
 
-	// NoToken registers the consumer without an enrolment token. It is for POST only, and requires format 8.
+	// NoToken registers the consumer without an enrolment token. It is for POST only.
 	NoToken bool `json:"no_token,omitempty"`
 
 	// TestIdentity is the name under which the consumer's probe logs in. A PUT without it removes it.

@@ -9,7 +9,7 @@ type NodeExposure struct {
 	Tokens     []ExposedToken     `json:"tokens"`
 	GossipKey  bool               `json:"gossip_key"`  // a gossip key that the node had is still the newest
 	ACMESecret bool               `json:"acme_secret"` // an ACME secret that the node may have had is still accepted
-	VoterCAs   string             `json:"voter_cas"`   // PEM, the CA certificates of the other voters; from format 6 on, of all other members
+	VoterCAs   string             `json:"voter_cas"`   // PEM, the CA certificates of all other members
 	Steps      []ManualStep       `json:"steps"`       // what Chancery cannot do for the operator
 	Position   Position           `json:"position"`
 

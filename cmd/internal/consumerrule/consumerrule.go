@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/client"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -25,15 +24,6 @@ func Request(name string, keys, rules []string, stored wire.Principal) (wire.Add
 	}
 	expected := &wire.Principal{Name: name, Kind: lifecycle.Service, Roles: roles, JWTs: stored.JWTs, ExactJWTs: stored.ExactJWTs}
 	return wire.AddPrincipal{Name: name, Kind: lifecycle.Service, Roles: roles, JWTs: rules, Replace: true}, client.BasedOn(expected)
-}
-
-// CheckFormat fails if a cluster with this state format cannot give rules to consumers.
-func CheckFormat(format uint64) error {
-	if format < command.Format8 {
-		return wire.Errorf(wire.FormatTooLow, "a JWT rule for a consumer requires format %d and the cluster is at %d: upgrade every node, then run chancery cluster raise-format",
-			command.Format8, format)
-	}
-	return nil
 }
 
 // CheckOverlap fails if a JWT from issuer can match both rule and one of another principal's rules.

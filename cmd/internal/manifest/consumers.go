@@ -111,14 +111,12 @@ func (p *planner) planRegistration(name string, e *entry[Consumer]) (Registratio
 	c.Unfenced, c.Ungoverned = true, !exists && want.ProbeAs == ""
 	request := wire.RegisterConsumer{Name: name, Owner: want.Owner, Contact: want.Contact, Keys: want.Keys, Class: want.Class,
 		Expect: want.Expect, Lifetime: want.Lifetime, Ephemeral: want.Ephemeral, TestIdentity: want.testIdentity(), ClientsOnly: want.ClientsOnly, NoProbe: want.NoProbe}
-	request.NoToken = !exists && p.state.format >= command.Format8
+	request.NoToken = !exists
 	record := translate.Consumer(name, &request)
 	record.Class, record.Expect, record.Lifetime = want.Class, want.Expect, want.Lifetime // in a file, zero selects no default
 	update := &command.UpdateConsumer{Consumer: record}
 	p.check(e.at, update.Check())
-	if want.ProbeAs != "" || want.ClientsOnly || want.NoProbe {
-		p.planProbeOptions(c, e.at, have, record)
-	}
+	p.planTestIdentity(c, e.at, have, record)
 	if read.TestCredentials != nil && want.ProbeAs != "" && !record.TestIdentity.Equal(translate.TestIdentity(read.TestIdentity)) {
 		covered := without(have.Keys, read.TestCredentials.ExcludedKeys)
 		p.checkProbeNamesStated(e, want, without(want.Keys, covered))
@@ -144,11 +142,8 @@ func (p *planner) planRegistration(name string, e *entry[Consumer]) (Registratio
 	return want, c
 }
 
-// planProbeOptions completes a change whose record has a test identity, clients_only or no_probe.
-func (p *planner) planProbeOptions(c *Change, at path, have Registration, record command.ConsumerRecord) {
-	if p.state.format < command.Format9 {
-		p.addf(at, "probe_as, clients_only and no_probe require state format %d: upgrade every node, then run chancery cluster raise-format", command.Format9)
-	}
+// planTestIdentity completes a change if its record has a test identity.
+func (p *planner) planTestIdentity(c *Change, at path, have Registration, record command.ConsumerRecord) {
 	switch {
 	case record.TestIdentity == nil:
 	case c.Action == Create:
@@ -235,7 +230,6 @@ func (p *planner) planLogin(name string, keys []string, want Login, registration
 	c := p.add(Update, Consumers, name, fields)
 	c.needs(registration)
 	request, basedOn := consumerrule.Request(name, keys, want.JWTs, p.state.principalReads[name])
-	p.check(c.path().with("jwts"), consumerrule.CheckFormat(p.state.format))
 	if record, err := translate.Principal(&request); p.check(c.path(), err) {
 		p.check(c.path(), (&command.AddPrincipal{Principal: record}).Check())
 	}

@@ -31,7 +31,6 @@ type State struct {
 	recovering bool            // no key signs until an admin confirms the recovery
 	proposals  []wire.Proposal // the caller's own, open or approved
 
-	format    uint64
 	consumers map[string]wire.ConsumerView // includes retired ones
 	keyNames  map[string]bool              // all that the caller can read, even if keys omits their details
 
@@ -79,7 +78,6 @@ func ReadState(ctx context.Context, c *client.Client, wanted func(name string) b
 		return nil, err
 	}
 	s := newState(cluster.Settings, *me)
-	s.format = cluster.Format
 	for _, read := range []func(context.Context, *client.Client) error{s.readConsumers, s.readAccess, s.readPKI, s.readProposals} {
 		if err := read(ctx, c); err != nil {
 			return nil, err

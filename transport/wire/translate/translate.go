@@ -207,8 +207,8 @@ func base[T any](b *builder) *T {
 	return old
 }
 
-// selects fails unless the base confirms a value that the request left to the leader. A cluster below
-// Format6 has no such base. A leader that withholds it from a newer cluster voids the signature.
+// selects fails unless the base confirms a value that the request left to the leader. A leader that
+// withholds the base voids the signature.
 func (b *builder) selects(confirms func(*command.Selection) bool) {
 	b.require(len(b.inputs.Base) == 0 || confirms(base[command.Selection](b)))
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/consolelink"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -75,12 +74,11 @@ func console(s *cmdutil.Session) error {
 }
 
 // preferTLSName moves a link from the node at addr to a name that the root covers. That name can lead
-// to any node, and all of them relay login codes only from format 7 on. After an error, the original
-// link still works.
+// to any node, which relays the login code. After an error, the original link still works.
 func preferTLSName(s *cmdutil.Session, c *client.Client, addr, link string) string {
 	var node string
 	cluster, err := c.Cluster(s.Ctx, client.At(addr), client.OnAnswer(func(_ string, h http.Header) { node = h.Get(wire.HeaderNode) }))
-	if err != nil || node == "" || cluster.Format < command.Format7 || len(cluster.Settings.TLSNames) == 0 {
+	if err != nil || node == "" || len(cluster.Settings.TLSNames) == 0 {
 		return link
 	}
 	u, err := url.Parse(link)

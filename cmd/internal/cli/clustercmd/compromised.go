@@ -9,7 +9,6 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -38,8 +37,6 @@ type incident struct {
 	certificates map[string][]string // serials by issuer, of the unrevoked certificates that the node issued, and of their successors
 	unlisted     []string            // warnings about the certificates that it lacks
 	planWarnings []string            // of the removal's dry run, such as what it means for the quorum
-	canMark      bool                // the state format can record the compromise
-	hasSources   bool                // the state format records what was derived from the node and from tokens
 }
 
 func removeCompromised(s *cmdutil.Session) (err error) {
@@ -54,11 +51,6 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 		return err
 	}
 	s.NoTimeout() // each request and each wait has its own
-	cluster, err := in.c.Cluster(s.Ctx)
-	if err != nil {
-		return err
-	}
-	in.canMark, in.hasSources = cluster.Format >= command.Format5, cluster.Format >= command.Format6
 	if err := in.load(s.Arg(0)); err != nil {
 		return err
 	}
@@ -146,7 +138,7 @@ func (in *incident) load(node string) (err error) {
 	}
 	in.certificates = map[string][]string{}
 	err = in.loadCertificates(client.Query(wire.QueryNode, in.node().ID))
-	if err == nil && in.hasSources {
+	if err == nil {
 		err = in.loadCertificates(client.Query(wire.QuerySource, string(lifecycle.FromNode.Of(in.node().ID))))
 	}
 	for issuer, serials := range in.certificates {

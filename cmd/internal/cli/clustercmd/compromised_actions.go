@@ -52,18 +52,15 @@ func (in *incident) containment() (actions []action) {
 			return in.await(in.c.Quarantine(in.s.Ctx, n.ID, wire.Quarantine{Reason: in.comment()}, client.Patience(cmdutil.LeaderTimeout)))
 		}})
 	}
-	if n.Status != lifecycle.Removed || in.canMark && !n.Compromised {
-		description := "remove " + n.Name + " from the cluster"
-		if in.canMark {
-			description += " and its CA from the bundle"
-		}
+	if n.Status != lifecycle.Removed || !n.Compromised {
+		description := "remove " + n.Name + " from the cluster and its CA from the bundle"
 		actions = append(actions, action{removeNode, n.Name, description, func() ([]string, error) {
 			_, err := in.c.RemoveNode(in.s.Ctx, n.ID, in.removal())
 			return in.planWarnings, err
 		}})
 	}
 	// This precedes the listing of certificates, which a later successor would escape.
-	if in.hasSources && in.exposure.Renewable && !in.s.Bool("keep-certificates") {
+	if in.exposure.Renewable && !in.s.Bool("keep-certificates") {
 		actions = append(actions, action{endRenewals, n.Name, "stop the certificates that stem from " + n.Name + " from renewing themselves", func() ([]string, error) {
 			_, err := in.c.RevokeSources(in.s.Ctx, wire.RevokeSources{Sources: []lifecycle.Source{lifecycle.NodeID(n.ID).Source()}}, client.Patience(cmdutil.LeaderTimeout))
 			return nil, err
@@ -73,7 +70,7 @@ func (in *incident) containment() (actions []action) {
 }
 
 func (in *incident) removal() wire.RemoveNode {
-	return wire.RemoveNode{Lost: in.s.Bool("lost"), Reason: in.comment(), Compromised: in.canMark}
+	return wire.RemoveNode{Lost: in.s.Bool("lost"), Reason: in.comment(), Compromised: true}
 }
 
 func (in *incident) comment() string {
@@ -236,7 +233,7 @@ func (in *incident) tokenActions() []action {
 		for _, t := range tokens {
 			// Revoking a source of the caller's token as compromised would revoke that token too, and
 			// the replacements that were created with it.
-			if in.hasSources && !t.SourceOfOwn {
+			if !t.SourceOfOwn {
 				compromised = append(compromised, t)
 			} else if _, err := in.await(in.c.RevokeToken(in.s.Ctx, t.ID)); err != nil {
 				return nil, fmt.Errorf("token %s: %w", t.ID, err)

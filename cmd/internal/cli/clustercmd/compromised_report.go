@@ -85,9 +85,6 @@ func (in *incident) remaining() (steps []wire.ManualStep) {
 	add := func(urgency wire.Urgency, command, format string, args ...any) {
 		steps = append(steps, wire.ManualStep{Description: fmt.Sprintf(format, args...), Command: command, Urgency: urgency})
 	}
-	if !in.canMark {
-		add(wire.StopAccess, "chancery cluster raise-format && "+rerun, "Finish the upgrade to take the node's CA out of the bundle")
-	}
 	var issuers, others []string
 	for _, k := range in.replaceableKeys() {
 		if k.Issuer {
@@ -104,10 +101,6 @@ func (in *incident) remaining() (steps []wire.ManualStep) {
 	if len(issuers) > 0 {
 		add(wire.RestoreService, "", "Renew all certificates of %s with their requesters' credentials once the CA key is replaced. "+
 			"The node could record forged ones in any node's name, so their keys alone cannot renew them", strings.Join(issuers, ", "))
-	}
-	if !in.hasSources && in.heldIssuerKey() {
-		add(wire.Review, "chancery cert list --status unrevoked", "Look for certificates that the attacker renewed on other nodes, or requested with stolen tokens. "+
-			"The cluster tracks those only once the upgrade is finished")
 	}
 	if tokens := in.otherTokens(); len(tokens) > 0 && in.s.Bool("revoke-tokens") {
 		add(wire.RestoreService, "chancery token create PRINCIPAL", "Replace the revoked API tokens")
@@ -195,10 +188,6 @@ func (in *incident) crlExpiries(name string) map[uint64]wire.Time {
 		}
 	}
 	return expiries
-}
-
-func (in *incident) heldIssuerKey() bool {
-	return slices.ContainsFunc(in.exposure.Keys, func(k wire.ExposedKey) bool { return k.Issuer })
 }
 
 func (in *incident) certificateCount() (count int) {

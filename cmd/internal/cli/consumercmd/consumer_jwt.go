@@ -83,14 +83,7 @@ func parseJWTFlags(s *cmdutil.Session) (rules []lifecycle.Identity, err error) {
 
 // checkRules fails if the cluster would refuse the rules. It returns the consumer's principal, or zero.
 func checkRules(s *cmdutil.Session, c *client.Client, name string, rules []lifecycle.Identity) (own wire.Principal, err error) {
-	cluster, err := c.Cluster(s.Ctx, client.Consistency(wire.Linearizable))
-	if err != nil {
-		return own, err
-	}
-	if err := consumerrule.CheckFormat(cluster.Format); err != nil {
-		return own, err
-	}
-	decision, err := c.CanI(s.Ctx, wire.CanI{Verb: string(permission.PrincipalEdit)})
+	decision, err := c.CanI(s.Ctx, wire.CanI{Verb: string(permission.PrincipalEdit)}, client.Consistency(wire.Linearizable))
 	if err != nil {
 		return own, err
 	}

@@ -1,12 +1,9 @@
 package custody
 
 import (
-	"fmt"
-
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -23,8 +20,6 @@ func RecordKit(s *cmdutil.Session, conn *client.Client, public *kit.Public, mayR
 	switch {
 	case err != nil:
 		return err
-	case cluster.Format < command.Format7:
-		return fmt.Errorf("that requires state format %d: upgrade every node, run chancery cluster raise-format, and run this command again", command.Format7)
 	case cluster.Kit == nil:
 	case *cluster.Kit == record:
 		return nil
