@@ -27,14 +27,14 @@ type Samples struct {
 	// refuses every control may then be working correctly.
 	HasOtherClients bool `json:"has_other_clients,omitempty"`
 
-	// Extended means that the request had QueryInstance, and that all nodes accept ProbeReport.Details.
+	// Extended is for the agents of 0.7.0, which send ProbeReport.Details only if it is set.
 	Extended bool `json:"extended,omitempty"`
-	// Withdrawn has samples of keys that a rotation has unpublished, if Extended is set. They are not revoked.
+	// Withdrawn has samples of keys that a rotation has unpublished. They are not revoked.
 	Withdrawn []Sample `json:"withdrawn,omitempty"`
 
-	// ByEndpoint means that Extended is set, and that all nodes accept ProbeReport.Endpoints.
+	// ByEndpoint is for the agents of 0.7.0, which send ProbeReport.Endpoints only if it is set.
 	ByEndpoint bool `json:"by_endpoint,omitempty"`
-	// TakesResumption means that ByEndpoint is set, and that all nodes accept EndpointReport.Resumption.
+	// TakesResumption means that all nodes accept EndpointReport.Resumption.
 	TakesResumption bool `json:"takes_resumption,omitempty"`
 	// TestIdentity is the name under which the consumer's probe logs in, if it has one.
 	TestIdentity string `json:"test_identity,omitempty"`

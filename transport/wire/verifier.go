@@ -34,10 +34,9 @@ type ProbeReport struct {
 	Rejected []SampleID `json:"rejected,omitempty"`
 	Controls []string   `json:"controls,omitempty"` // trusted kids whose control was accepted; without one, Rejected is ignored
 
-	Details *ProbeDetails `json:"details,omitempty"` // only if Samples.Extended was set
+	Details *ProbeDetails `json:"details,omitempty"`
 
 	// Endpoints has the result for each probed address or command, and the other fields then combine them.
-	// An agent sends it only if Samples.ByEndpoint was set.
 	Endpoints []EndpointReport `json:"endpoints,omitempty"`
 }
 
@@ -64,7 +63,7 @@ type EndpointReport struct {
 	Pending bool `json:"pending,omitempty"`
 }
 
-// ProbeDetails is the part of a ProbeReport that older nodes do not accept.
+// ProbeDetails has the age of a ProbeReport, and its results other than those for revoked samples.
 type ProbeDetails struct {
 	AgeMS uint32 `json:"age_ms,omitempty"` // since the probe ended
 

@@ -26,7 +26,7 @@ func tokenSamples(revoked, withdrawn int) *wire.Samples {
 		}
 		return samples
 	}
-	return &wire.Samples{Purpose: lifecycle.ForToken, Extended: true, Samples: generate("revoked", revoked), Withdrawn: generate("withdrawn", withdrawn), Controls: generate("new", 3)}
+	return &wire.Samples{Purpose: lifecycle.ForToken, Samples: generate("revoked", revoked), Withdrawn: generate("withdrawn", withdrawn), Controls: generate("new", 3)}
 }
 
 // A jwksClient records the requests whose kid it does not know.

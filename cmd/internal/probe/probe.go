@@ -138,11 +138,7 @@ func (p *Prober) Fetch(ctx context.Context, c *client.Client, consumer, key, ins
 		}
 		opts = append(opts, client.Query(wire.QuerySubjectKeys, strings.Join(hashes, ",")))
 	}
-	samples, err := c.Samples(ctx, consumer, key, append(opts, client.Query(wire.QueryInstance, instance))...)
-	if wire.CodeOf(err) == wire.Invalid { // an older node does not know the parameter
-		return c.Samples(ctx, consumer, key, opts...)
-	}
-	return samples, err
+	return c.Samples(ctx, consumer, key, append(opts, client.Query(wire.QueryInstance, instance))...)
 }
 
 // A verdict is the verifier's response to one offer.

@@ -61,7 +61,7 @@ func (s *resumingServer) probeAndRevoke(t *testing.T, p *Prober) {
 func (s *resumingServer) require(t *testing.T, p *Prober, result string, resumption lifecycle.Resumption) {
 	t.Helper()
 	samples := certificates(s.leaked, s.control)
-	samples.Extended, samples.TakesResumption = true, true
+	samples.TakesResumption = true
 	e := p.Probe(t.Context(), samples, Hooks{})
 	check(t, &e.Result, result)
 	if e.Resumption != resumption || (len(e.WithoutSession) > 0) != (resumption == lifecycle.ResumptionUndecided) {

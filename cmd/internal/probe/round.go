@@ -29,7 +29,7 @@ func (p *Prober) Probe(ctx context.Context, s *wire.Samples, hooks Hooks) wire.E
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r := &round{Prober: p, hooks: hooks, purpose: s.Purpose, identity: s.TestIdentity, extended: s.Extended, verdicts: map[*item]verdict{}, acceptedTokens: map[string]bool{},
+	r := &round{Prober: p, hooks: hooks, purpose: s.Purpose, identity: s.TestIdentity, verdicts: map[*item]verdict{}, acceptedTokens: map[string]bool{},
 		takesResumption: s.TakesResumption, hasOtherClients: s.HasOtherClients}
 	if err := r.prepare(ctx, s); err != nil {
 		return wire.EndpointReport{Target: p.Target(), Result: wire.ProbeReport{Inconclusive: printable(err.Error())}}
@@ -46,7 +46,7 @@ func (p *Prober) Probe(ctx context.Context, s *wire.Samples, hooks Hooks) wire.E
 	p.resumes = r.sawResumption
 	p.sessions.evict(p.Target(), slices.Concat(r.samples, r.controls))
 	p.sessions.flush()
-	if s.Extended && !r.stopped {
+	if !r.stopped {
 		r.offerWithdrawn(ctx, s.Withdrawn)
 	}
 	if ctx.Err() == nil {
@@ -72,7 +72,6 @@ type round struct {
 	hooks    Hooks
 	purpose  lifecycle.Purpose
 	identity string // "" without a test identity
-	extended bool
 
 	start, unpaced    protocol
 	logsIn            bool // it presents certificates with their private keys
@@ -111,9 +110,7 @@ func (r *round) fail(err error) {
 func (r *round) result() wire.EndpointReport {
 	e := wire.EndpointReport{Target: r.Target(), Result: r.report, AcceptedControls: r.acceptedControls, AcceptsForgery: r.acceptsForgery, Untestable: r.untestable,
 		Resumption: r.resumption(), WithoutSession: r.withoutSession}
-	if r.extended {
-		e.Result.Details = new(r.details)
-	}
+	e.Result.Details = new(r.details)
 	return e
 }
 

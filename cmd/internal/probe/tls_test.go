@@ -154,7 +154,6 @@ func TestServiceWithoutTheNewCAKey(t *testing.T) {
 	old, next := newCA(), newCA()
 	revoked := next.issue(newKey())
 	samples := certificates(revoked, next.issue(newKey()), old.issue(newKey()))
-	samples.Extended = true
 	r := newProber(t, Config{URL: "tls://" + serveTLS(t, old.verifying(wire.Sample{}, 0), nil)}).Run(t.Context(), samples)
 	if len(r.Rejected) != 0 || !slices.Equal(r.Details.RefusedKeys, []string{revoked.KID}) {
 		t.Errorf("got %+v with %+v, want no rejection and the new key refused", r, r.Details)
@@ -165,7 +164,6 @@ func TestAcceptanceVoidsRejectionsOnItsList(t *testing.T) {
 	ca := newCA()
 	samples := certificates(ca.issue(newKey()), ca.issue(newKey()))
 	samples.Samples = append(samples.Samples, ca.issue(newKey()))
-	samples.Extended = true
 	r := newProber(t, Config{URL: "tls://" + serveTLS(t, ca.verifying(samples.Samples[0], 0), nil)}).Run(t.Context(), samples)
 	if len(r.Accepted) != 1 || len(r.Rejected) != 0 || len(r.Details.Refused) != 1 {
 		t.Errorf("got %+v with %+v", r, r.Details)
@@ -274,7 +272,6 @@ func TestClientCommand(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			samples := certificates(issued[0], issued[c.control])
-			samples.Extended = true
 			r := newProber(t, Config{Command: prefix + c.command, KeyDir: dir}).Run(t.Context(), samples)
 			check(t, r, c.want)
 			if len(r.Details.Refused) > 0 {

@@ -43,7 +43,7 @@ type tokenCluster struct {
 // newTokenCluster has an active version with key pairs of these names.
 func newTokenCluster(names ...string) *tokenCluster {
 	c := &tokenCluster{keys: map[string]*ecdsa.PrivateKey{}, audience: "api", ttl: time.Hour,
-		samples: &wire.Samples{Purpose: lifecycle.ForToken, Extended: true, TestIdentity: testSubject}}
+		samples: &wire.Samples{Purpose: lifecycle.ForToken, TestIdentity: testSubject}}
 	c.replace(names...)
 	return c
 }

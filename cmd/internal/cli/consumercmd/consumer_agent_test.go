@@ -42,7 +42,6 @@ type testAgent struct {
 	mu        sync.Mutex // guards the rest
 	reports   []wire.ConfirmTrustSet
 	expect    int
-	released  bool // the node rejects new fields
 	reloadErr error
 	samples   wire.Samples
 	result    wire.ProbeReport
@@ -98,11 +97,6 @@ func (a *testAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var in wire.ConfirmTrustSet
 		if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 			a.t.Error(err)
-		}
-		if a.released && (in.KRLVersion != nil || in.Probe != nil) {
-			w.WriteHeader(http.StatusBadRequest)
-			response = wire.Errorf(wire.Malformed, "unknown field %q", "krl_version")
-			break
 		}
 		a.reports = append(a.reports, in)
 		response = wire.Confirmed{Current: true, Recorded: true, Expect: a.expect, ExpiresAt: wire.AsTime(time.Now().Add(24 * time.Hour))}
@@ -469,25 +463,6 @@ func TestFleetSpacesReports(t *testing.T) {
 	})
 }
 
-func TestAgentWithReleasedNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestAgent(t)
-		a.released = true
-		a.mustInstall(1)
-		if result, err := a.reporter.step(t.Context()); result == nil {
-			t.Errorf("no fallback without the KRL version: %v", err)
-		}
-		time.Sleep(time.Minute)
-		if result, err := a.reporter.step(t.Context()); result == nil {
-			t.Errorf("the ignored KRL version was not sent again: %v", err)
-		}
-		a.reporter.probes = newProbeSchedule(a)
-		if _, err := a.reporter.step(t.Context()); err == nil {
-			t.Error("the files were reported without the probe")
-		}
-	})
-}
-
 func TestProbeSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestAgent(t)
@@ -522,11 +497,13 @@ func TestProbeSchedule(t *testing.T) {
 		// A change cancels a slow probe, whose result must not be reported for the later files.
 		a.locked(func() { a.probeTime = 10 * time.Minute })
 		a.mustInstall(2)
-		a.after(5*time.Minute, 5)
+		a.after(5*time.Minute, 6)
 		a.mustInstall(3)
-		a.after(9*time.Minute, 5)
-		if got := a.after(2*time.Minute, 6); *got.KRLVersion != 3 {
-			t.Errorf("reported version %d, want 3", *got.KRLVersion)
+		if got := a.after(9*time.Minute, 7); !isPending(got.Probe) {
+			t.Errorf("reported %+v before the end of the probe", got.Probe)
+		}
+		if got := a.after(2*time.Minute, 8); *got.KRLVersion != 3 || isPending(got.Probe) {
+			t.Errorf("reported version %d with %+v, want the result for version 3", *got.KRLVersion, got.Probe)
 		}
 	})
 }
@@ -538,7 +515,7 @@ func TestWhichProbesDelayARotation(t *testing.T) {
 		delays   bool
 	}{
 		"refuses the key": {&probeSchedule{hasKeyControls: true, result: refuses}, true},
-		"older cluster":   {&probeSchedule{hasKeyControls: true, result: &wire.ProbeReport{Controls: refuses.Controls}}, true},
+		"lacks the key":   {&probeSchedule{hasKeyControls: true, result: &wire.ProbeReport{Controls: refuses.Controls}}, true},
 		"pem":             {&probeSchedule{hasKeyControls: true, result: refuses, readsOneKey: true}, false},
 		"inconclusive":    {&probeSchedule{hasKeyControls: true, result: &wire.ProbeReport{Inconclusive: "timeout"}}, false},
 		"SSH CA":          {&probeSchedule{result: &wire.ProbeReport{Controls: refuses.Controls}}, false},

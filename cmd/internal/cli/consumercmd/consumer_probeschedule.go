@@ -100,9 +100,8 @@ func (p *probeSchedule) update(edit func()) {
 	}
 }
 
-// runsInBackground reports whether a report may precede the end of a round. An older cluster could not
-// distinguish that from a finished probe. The caller holds p.mu.
-func (p *probeSchedule) runsInBackground() bool { return p.wakeReporter != nil && p.samples.ByEndpoint }
+// runsInBackground reports whether a report may precede the end of a round.
+func (p *probeSchedule) runsInBackground() bool { return p.wakeReporter != nil }
 
 // probe starts the rounds that are due, and returns what is known for the files and the current samples.
 // It returns nil after an error, and if the files have changed meanwhile.
@@ -189,7 +188,7 @@ func (r *reporter) fetchSamples(ctx context.Context) (*wire.Samples, error) {
 		return nil, fmt.Errorf("fetch the samples for the probe: %w", err)
 	}
 	samples.Digest += r.probes.tokens.Digest(samples)
-	if samples.Purpose.SignsTokens() && len(samples.Controls) == 0 { // the JWKS may be empty, and an older node does not report that
+	if samples.Purpose.SignsTokens() && len(samples.Controls) == 0 { // the JWKS may be empty
 		samples.Paused = "the key has no published version to compare with"
 	}
 	if samples.Paused != "" {
@@ -297,23 +296,21 @@ func (p *probeSchedule) events() []time.Time {
 	return times
 }
 
-// awaitRounds waits until it is time to report. It returns false if the files or samples have changed, or
-// ctx has ended.
+// awaitRounds waits until it is time to report. It returns false if the files have changed, or ctx has
+// ended.
 func (r *reporter) awaitRounds(ctx context.Context) bool {
 	p, began := r.probes, time.Now()
-	checkSamplesAt := began.Add(max(r.every, r.sampleInterval(), quickProbe))
 	for {
 		p.mu.Lock()
 		running := slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.round != nil })
 		// Until a retry has ended, correct files would hide that the service has just accepted a sample.
 		retrying := slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.round != nil && e.round.isRetrying })
-		mayAbandon := p.wakeReporter != nil && slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.round != nil && e.abandoned < maxAbandoned })
-		inBackground := p.runsInBackground()
+		mayAbandon := p.runsInBackground() && slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.round != nil && e.abandoned < maxAbandoned })
 		p.mu.Unlock()
 		switch waited := time.Since(began); {
 		case ctx.Err() != nil:
 			return false
-		case !running, inBackground && waited >= probeWait && (!retrying || waited >= reloadGrace+probeWait):
+		case !running, p.runsInBackground() && waited >= probeWait && (!retrying || waited >= reloadGrace+probeWait):
 			return true
 		}
 		select {
@@ -325,12 +322,6 @@ func (r *reporter) awaitRounds(ctx context.Context) bool {
 			}
 			if files, err := r.files.loaded(); err != nil || files.generation != p.input.generation {
 				return false
-			}
-			if !inBackground && time.Now().After(checkSamplesAt) {
-				checkSamplesAt = time.Now().Add(max(r.every, r.sampleInterval(), quickProbe))
-				if samples, err := r.fetchSamples(ctx); err == nil && samples.Digest != p.input.digest {
-					return false
-				}
 			}
 		}
 	}
@@ -348,17 +339,12 @@ func (p *probeSchedule) collect() bool {
 			reports[n], ended[n] = result.EndpointReport, result.at
 		case paused || p.runsInBackground():
 			reports[n] = wire.EndpointReport{Target: e.prober.Target(), Pending: true}
-			if e.result != nil && !p.samples.ByEndpoint { // an older cluster would conclude that the probe works again
-				reports[n].Result.Inconclusive = e.result.Result.Inconclusive
-			}
 		default:
 			return false
 		}
 	}
 	p.result, p.reports, p.ended = probe.Combine(reports), reports, ended
-	if p.samples.ByEndpoint {
-		p.result.Endpoints = reports
-	}
+	p.result.Endpoints = reports
 	return true
 }
 
@@ -372,9 +358,7 @@ func (p *probeSchedule) complete(req *wire.ConfirmTrustSet) {
 		if !at.IsZero() && at.Before(oldest) {
 			oldest = at
 		}
-		if report.Endpoints != nil {
-			p.completeDetails(&report.Endpoints[n].Result, at)
-		}
+		p.completeDetails(&report.Endpoints[n].Result, at)
 	}
 	p.completeDetails(&report, oldest)
 	req.Probe = &report

@@ -44,10 +44,10 @@ func takes(d time.Duration, result wire.ProbeReport) roundFunc {
 	}
 }
 
-// newProbingAgent returns an agent of a cluster that records endpoints. It does not run yet.
+// newProbingAgent returns an agent with an endpoint for each round function. It does not run yet.
 func newProbingAgent(t *testing.T, purpose lifecycle.Purpose, rounds ...roundFunc) *testAgent {
 	a := newTestAgent(t)
-	a.samples = wire.Samples{Purpose: purpose, Digest: "1", Extended: true, ByEndpoint: true,
+	a.samples = wire.Samples{Purpose: purpose, Digest: "1",
 		Samples: []wire.Sample{{SampleID: leaked}}, Controls: []wire.Sample{{SampleID: wire.SampleID{KID: "new"}}}}
 	var probers []sampleProber
 	for n, round := range rounds {
@@ -103,22 +103,10 @@ func TestFiftyEndpoints(t *testing.T) {
 	})
 }
 
-func TestOlderClusterGetsOneResult(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newProbingAgent(t, lifecycle.ForToken, takes(0, rejectsOld), takes(time.Minute, acceptsOld))
-		a.samples.ByEndpoint, a.files.reload = false, nil
-		go a.reporter.run(t.Context())
-		a.mustInstall(1)
-		if got := a.after(2*time.Minute, 1).Probe; got.Endpoints != nil || len(got.Accepted) != 1 || len(got.Rejected) != 0 {
-			t.Errorf("got %+v", got)
-		}
-	})
-}
-
 func TestPausedProbe(t *testing.T) {
 	for name, pause := range map[string]func(*wire.Samples){
 		"no active version": func(s *wire.Samples) { s.Paused = "no active version" },
-		"older node":        func(s *wire.Samples) { s.Controls, s.ByEndpoint = nil, false },
+		"no control":        func(s *wire.Samples) { s.Controls = nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -127,7 +115,7 @@ func TestPausedProbe(t *testing.T) {
 				pause(&a.samples)
 				go a.reporter.run(t.Context())
 				a.mustInstall(1)
-				if got := a.after(1500*time.Millisecond, 1).Probe; a.probeCount() > 0 || !passed(got) || isPending(got) != a.samples.ByEndpoint {
+				if got := a.after(1500*time.Millisecond, 1).Probe; a.probeCount() > 0 || !passed(got) || !isPending(got) {
 					t.Fatalf("got %+v after %d rounds", got, a.probeCount())
 				}
 				a.locked(func() { a.samples = active })
@@ -287,6 +275,7 @@ func TestWhichEndpointsDelayARotation(t *testing.T) {
 		reports := []wire.EndpointReport{down, c.other}
 		samples := &wire.Samples{Paused: c.paused, TestIdentity: "chancery-probe", Controls: []wire.Sample{{SampleID: wire.SampleID{KID: "new"}}}}
 		p := &probeSchedule{hasKeyControls: true, reports: reports, ended: make([]time.Time, 2), result: probe.Combine(reports), samples: samples}
+		p.result.Endpoints = reports
 		req := &wire.ConfirmTrustSet{Challenge: "c", Verified: map[string][]int{"old": {1}, "new": {1}}}
 		p.complete(req)
 		if got := slices.Sorted(maps.Keys(req.Verified)); !slices.Equal(got, c.proven) {

@@ -189,15 +189,7 @@ func (r *reporter) send(ctx context.Context, files contents, probe *wire.ProbeRe
 	}
 	ctx, cancel := withGracePeriod(ctx, r.drain)
 	defer cancel()
-	done, err := f.Client.ConfirmTrustSet(ctx, f.Consumer, *req)
-	// A probe is never omitted, because the files alone would pass for a verifier that accepts a sample.
-	if refused, ok := errors.AsType[*wire.Error](err); ok && refused.MayNeedNewerServer() && req.KRLVersion != nil && probe == nil {
-		req.KRLVersion = nil
-		if done, err = f.Client.ConfirmTrustSet(ctx, f.Consumer, *req); err == nil {
-			done.ListsIgnored = true
-		}
-	}
-	return done, err
+	return f.Client.ConfirmTrustSet(ctx, f.Consumer, *req)
 }
 
 // withGracePeriod returns a context that is canceled d after its parent.
@@ -239,8 +231,6 @@ func (r *reporter) schedule(done *wire.Confirmed, hasKeys bool) {
 		delay = min(delay, r.every)
 	case !done.Current, done.UnprovenAlgorithm != "" && r.follower.TestAlgorithm != nil: // either can change at any time
 		delay = min(delay, 6*r.every)
-	case done.ListsIgnored: // until the upgrade is finished
-		delay = min(delay, max(6*r.every, 3*listSpacing*r.window()))
 	}
 	if r.probes != nil && r.probes.acceptsTestCertificate() { // the cluster ignores that until the service has had time
 		delay = min(delay, time.Minute)

@@ -128,7 +128,7 @@ func (f *sshdFiles) follow(ctx context.Context, every time.Duration) {
 // nextRevoked returns the revocation list when it changes, or after the interval.
 func (f *sshdFiles) nextRevoked(ctx context.Context, interval time.Duration) ([]byte, error) {
 	poll := time.Now().Add(interval)
-	// An older node responds to each attempt with the whole list, so retry less often.
+	// A node that does not wait responds to each attempt with the whole list, so retry less often.
 	if f.polls < 3 || f.polls%6 == 0 {
 		list, err := f.follower.Client.WaitForKRL(ctx, f.follower.Key, f.current, interval)
 		if err == nil {
@@ -144,7 +144,7 @@ func (f *sshdFiles) nextRevoked(ctx context.Context, interval time.Duration) ([]
 	sleepUntil(ctx, poll)
 	list, err := f.fetchRevoked(ctx)
 	if err != nil {
-		f.polls = 0 // the cluster is unavailable, which says nothing about its release
+		f.polls = 0 // the cluster is unavailable, which does not show whether it would wait
 	}
 	return list, err
 }

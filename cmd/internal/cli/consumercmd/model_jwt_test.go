@@ -83,9 +83,9 @@ func (s *jwtSubject) signSample() {
 func (s *jwtSubject) operate() {
 	version := uint64(len(s.watched) + 1)
 	switch n := s.random.IntN(8); {
-	case n == 0 || (n == 7 && !s.released):
+	case n == 0 || (n == 7 && !s.basic):
 		s.replace()
-		if s.released || s.oneIn(2) { // otherwise the agent can be faster
+		if s.basic || s.oneIn(2) { // otherwise the agent can be faster
 			s.bindReplacement()
 		}
 	case n < 4 && s.next == nil:

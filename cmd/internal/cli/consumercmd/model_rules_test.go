@@ -70,7 +70,7 @@ func (w *world) checkReports() {
 			w.broken("accepted-trusts", "the service accepted %s and still does, but is %s: %s", c.name, m.State, m.Detail)
 		case acceptedForgery && isSafe:
 			w.broken("forgery", "the service accepts forgeries, but is %s for %s", m.State, c.name)
-		case m.State == lifecycle.VerifierSilent && w.faults == 0 && !w.ranAt.Before(c.revokedSince()) && !w.released:
+		case m.State == lifecycle.VerifierSilent && w.faults == 0 && !w.ranAt.Before(c.revokedSince()):
 			w.broken("silent-cause", "the service never accepted anything invalid, but is silent for %s: %s", c.name, m.Detail)
 		case m.State == lifecycle.VerifierTested:
 			w.checkTested(c, m)
@@ -94,7 +94,7 @@ func (w *world) checkTested(c *credential, m wire.Verifier) {
 		at := m.TestedAt.Time()
 		if n := slices.IndexFunc(m.EndpointList(), func(e wire.VerifierEndpoint) bool { return e.Target == l.url }); n >= 0 {
 			at = m.EndpointList()[n].TestedAt.Time()
-		} else if w.format >= endpointsFormat {
+		} else {
 			w.broken("tested-target", "%s is tested, but the report does not name %s", c.name, l.url)
 		}
 		met := slices.DeleteFunc(slices.Clone(l.probed), func(o observation) bool { return o.at.Sub(at).Abs() >= 10*time.Second })
@@ -125,9 +125,6 @@ func (w *world) checkNotices(l *listener) {
 		w.requireNotice("probe_failing")
 	case keepsWithdrawn && !w.identical401s: // no JWT of a withdrawn key is unexpired
 		w.requireNotice("withdrawn_key_accepted")
-	}
-	if w.released {
-		return
 	}
 	w.eachReport(func(c *credential, m wire.Verifier) {
 		if m.State == lifecycle.VerifierTested && l.accepts(c) && !w.identical401s && !w.hasNotice("probe_failing") {

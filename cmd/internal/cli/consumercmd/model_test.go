@@ -29,14 +29,13 @@ const (
 	modelSteps = 12
 
 	restartTime      = 8 * time.Second
-	endpointsFormat  = command.Format9
 	resumptionFormat = command.Format10
 )
 
 var (
 	verifierSeeds     = flag.Int("verifier-seeds", 0, "run `N` seeds (default 100, or 20 with -short outside CI)")
 	verifierFirstSeed = flag.Uint64("verifier-first-seed", 0, "start with `SEED`")
-	verifierFormat    = flag.Uint64("verifier-format", command.MaxFormat, "use the state `FORMAT`; the rules of 8 are known to fail")
+	verifierFormat    = flag.Uint64("verifier-format", command.MaxFormat, "use the state `FORMAT`, which must be 9 or later")
 )
 
 func seedCount() int {
@@ -81,7 +80,7 @@ func TestVerifierModelWithAForgeryBetweenRounds(t *testing.T) {
 // In these histories, a service accepts more certificates than one round offers, and then their CA is revoked.
 func TestVerifierModelAtTheSampleLimit(t *testing.T) {
 	for _, seed := range []uint64{7048, 8586} {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { playSeed(t, seed, releasedSetup, map[string]int{}) })
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { playSeed(t, seed, basicSetup, map[string]int{}) })
 	}
 }
 
@@ -91,7 +90,7 @@ func TestWaitEndsWithoutATestJWT(t *testing.T) {
 			slack := startSlack(t)
 			synctest.Test(t, func(t *testing.T) {
 				defer time.Sleep(time.Second) // lets the batchers' goroutines exit
-				w := newWorld(t, 1, setup{format: endpointsFormat, testIdentity: true, identical401s: identical401s}, slack, map[string]int{})
+				w := newWorld(t, 1, setup{format: command.Format9, testIdentity: true, identical401s: identical401s}, slack, map[string]int{})
 				w.changeListener(w.listeners[0], correct, 0)
 				leaked := w.subject.leak()[0]
 				w.settle()
@@ -117,8 +116,8 @@ func TestWaitEndsWithoutATestJWT(t *testing.T) {
 // A setup is what does not change during a history.
 type setup struct {
 	format uint64
-	// released selects the services and the rules of format 8, whose results must not change.
-	released bool
+	// basic selects one listener that has no cache, accepts no forgery and never stops.
+	basic bool
 
 	twoListeners   bool
 	restartsSlowly bool // at each reload
@@ -134,19 +133,16 @@ type setup struct {
 	hasOtherURLs        bool // some certificates have other revocation URLs than test certificates
 }
 
-var releasedSetup = setup{format: command.Format8, released: true}
+var basicSetup = setup{format: command.Format9, basic: true}
 
 func setupOf(seed uint64) setup {
 	random := rand.New(rand.NewPCG(seed, 1))
 	oneIn := func(n int) bool { return random.IntN(n) == 0 }
 	if oneIn(8) {
-		return releasedSetup
+		return basicSetup
 	}
 	s := setup{format: *verifierFormat, twoListeners: oneIn(3), restartsSlowly: oneIn(4), identical401s: oneIn(3) && seed%2 == 1,
 		testIdentity: oneIn(2), clientsOnly: oneIn(2) && seed%2 == 0, inBackground: !oneIn(4)}
-	if s.format < endpointsFormat {
-		s.testIdentity, s.clientsOnly = false, false
-	}
 	if seed%2 == 0 {
 		s.logsIn, s.sessionsEndAtReload, s.hasOtherURLs = oneIn(2), oneIn(4), oneIn(2)
 		s.hasOnlyProbeKey = s.logsIn && s.testIdentity && !oneIn(3)
@@ -270,7 +266,7 @@ func (w *world) play() {
 			w.startAgent(!w.hasProbe() || w.oneIn(2))
 		case n == 3:
 			w.runForAnHour()
-		case n == 4 && !w.released:
+		case n == 4 && !w.basic:
 			w.stopListener(pick(w, w.listeners))
 		default:
 			w.subject.operate()
@@ -283,9 +279,6 @@ func (w *world) play() {
 		w.checkViews()
 	}
 	w.repair()
-	if w.released {
-		return
-	}
 	w.subject.finishRotation()
 	if w.testIdentity || (w.verifiesJWTs && !w.cannotTell()) {
 		w.requireTestedUnaided()
@@ -306,7 +299,7 @@ func (w *world) repair() {
 		switch {
 		case w.logsIn && w.oneIn(2):
 			w.changeListener(l, resumesAndChecks, 0)
-		case !w.released && w.oneIn(3):
+		case !w.basic && w.oneIn(3):
 			w.changeListener(l, caches, shortCache)
 		default:
 			w.changeListener(l, correct, 0)
@@ -340,10 +333,7 @@ func (w *world) isCalm() bool {
 
 // patience returns how many runs of the agent, a minute apart, a correct service may need for a test.
 func (w *world) patience() int {
-	switch {
-	case w.released:
-		return 0
-	case w.anyListener(func(l *listener) bool { return l.service.behavior == caches }):
+	if w.anyListener(func(l *listener) bool { return l.service.behavior == caches }) {
 		return 20
 	}
 	return 6
@@ -380,7 +370,7 @@ func (w *world) requireTestedUnaided() {
 }
 
 func (w *world) changeAnyListener() {
-	if w.released {
+	if w.basic {
 		w.changeListener(w.listeners[0], pick(w, w.subject.behaviors()), 0)
 		return
 	}
