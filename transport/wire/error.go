@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 )
 
@@ -47,13 +46,7 @@ func (e *Error) WithHint(format string, args ...any) *Error {
 
 // MayNeedNewerServer reports whether the server did not recognize the request's path or one of
 // its fields.
-func (e *Error) MayNeedNewerServer() bool {
-	// Releases up to state format 5 do not send Unrecognized. These two responses are what they
-	// send instead, and cannot change any more.
-	return e.Unrecognized ||
-		e.Code == Malformed && strings.HasPrefix(e.Message, "unknown field ") ||
-		e.Code == NotFound && e.Hint == "GET "+PathOpenAPI
-}
+func (e *Error) MayNeedNewerServer() bool { return e.Unrecognized }
 
 func (e *Error) Error() string {
 	if e.Message == "" {

@@ -94,7 +94,7 @@ func queryPeer(ctx context.Context, s Secret, peer Address, req Request) (status
 	case http.StatusOK:
 	case http.StatusForbidden:
 		return status, ErrWrongSecret
-	case http.StatusNotFound, http.StatusBadRequest: // older versions respond with 400
+	case http.StatusNotFound:
 		return status, errors.New("it has no usable cluster.secret_file; see its log")
 	default:
 		return status, fmt.Errorf("it responded with HTTP status %d", resp.StatusCode)

@@ -98,8 +98,8 @@ func (a *Agent) checkSigning(ctx context.Context, key *wire.Key) (warnings []str
 
 // isMisconfigured reports whether an error of sign lasts until the agent's setup is corrected.
 func isMisconfigured(err error) bool {
-	if refusal, ok := errors.AsType[*wire.Error](err); ok {
-		return isAccessRefused(err) || refusal.MayNeedNewerServer()
+	if _, ok := errors.AsType[*wire.Error](err); ok {
+		return isAccessRefused(err)
 	}
 	return statusOf(err) == statusFailedPrecondition
 }

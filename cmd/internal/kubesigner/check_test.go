@@ -31,7 +31,6 @@ func TestStartIsRefused(t *testing.T) {
 		"at least 10m":       func(c *fakeCluster) { c.key.Policy.MaxTTL = 599 * lifecycle.Second },
 		"header has x5t":     func(c *fakeCluster) { c.header = `{"alg":"ES256","kid":"v1","typ":"JWT","x5t":"x"}` },
 		"no such key":        func(c *fakeCluster) { c.err = wire.Errorf(wire.KeyNotFound, "no such key") },
-		"upgrade every node": func(c *fakeCluster) { c.signErr = wire.Errorf(wire.Malformed, `unknown field "payload"`) },
 	} {
 		t.Run(want, func(t *testing.T) {
 			f := newFixture(t)

@@ -137,10 +137,6 @@ func (a *Agent) explain(err error) error {
 		explained.Hint = a.renewalHint(identity.Principal)
 	case unavailable, refusal.Retryable, refusal.HTTPStatus() >= http.StatusInternalServerError:
 		return err
-	case refusal.MayNeedNewerServer():
-		explained.Unrecognized = true // the oldest nodes are recognized by the message
-		explained.Message = "a node runs a release that cannot sign for Kubernetes: " + refusal.Message
-		explained.Hint = "check the versions with chancery status, and upgrade every node"
 	case refusal.Code == wire.ClaimsRefused:
 		explained.Hint = a.claimsHint()
 	}

@@ -25,7 +25,6 @@ func TestSignFailures(t *testing.T) {
 		{"revoked", fails(wire.Errorf(wire.NoActiveVersion, "no active version")), statusPermissionDenied, "no active version"},
 		{"expired API token", fails(wire.Errorf(wire.Unauthenticated, "it expired")), statusPermissionDenied, "it expired; renew for apiserver"},
 		{"claims", fails(wire.Errorf(wire.ClaimsRefused, "aud %s is wrong", secret)), statusPermissionDenied, secret + " is wrong; if max_ttl was lowered, restart"},
-		{"old node", fails(&wire.Error{Code: wire.Malformed, Unrecognized: true}), statusPermissionDenied, "upgrade every node"},
 		{"no quorum", fails(&client.Unavailable{Tried: []string{"n1: no lease"}, Err: wire.Errorf(wire.NoLease, "no lease")}), statusUnavailable, "n1: no lease"},
 		{"rate limit", fails(wire.Errorf(wire.RateLimited, "slow down")), statusUnavailable, "slow down"},
 		{"black hole", func(c *fakeCluster) { c.hangs = true }, statusUnavailable, "deadline exceeded"},

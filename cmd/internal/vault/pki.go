@@ -248,7 +248,7 @@ func (c *call) revoke() error {
 		in.Serials = []string{serial}
 	}
 	at, err := c.commit(wire.PathRevokeCertificates, in)
-	if refused, ok := errors.AsType[*wire.Error](err); ok && refused.MayNeedNewerServer() {
+	if refused, ok := errors.AsType[*wire.Error](err); ok && refused.Unrecognized {
 		in.Exact = false // the leader is not upgraded yet, and covers no series
 		at, err = c.commit(wire.PathRevokeCertificates, in)
 	}

@@ -170,12 +170,11 @@ func requestFilter(s *cmdutil.Session) string {
 type pageFunc func(ctx context.Context, options []client.Option) (recordList, error)
 
 // nodeJournal returns the reader of a running node's journal, from a cursor on. It applies --denied in the
-// client, so that it works with older nodes, and no request scans a whole journal. It also applies --request
-// in the client, for nodes that lack that filter.
+// client, so that no request scans a whole journal.
 func (q *recordQuery) nodeJournal(request pageFunc, cursor string) journalFunc {
 	request = q.withTimeout(request)
 	pageSize := wire.MaxListLimit
-	if !q.denied && q.request == "" && q.limit > 0 {
+	if !q.denied && q.limit > 0 {
 		pageSize = min(pageSize, q.limit)
 	}
 	return func(ctx context.Context, each recordFunc) (found recordList, _ error) {
@@ -183,13 +182,9 @@ func (q *recordQuery) nodeJournal(request pageFunc, cursor string) journalFunc {
 		if q.request != "" {
 			byRequest = []client.Option{client.ForRequest(q.request)}
 		}
-		selected := &selection{denied: q.denied, request: q.request, limit: q.limit}
+		selected := &selection{denied: q.denied, limit: q.limit}
 		for {
 			page, err := request(ctx, slices.Concat(q.filters, byRequest, []client.Option{client.Page(pageSize, cursor)}))
-			if byRequest != nil && wire.CodeOf(err) == wire.Invalid { // if another filter is invalid, the retry fails too
-				byRequest = nil
-				continue
-			}
 			if err != nil {
 				return recordList{}, err
 			}
@@ -261,11 +256,10 @@ func (q *recordQuery) dirJournal(_ context.Context, each recordFunc) (l recordLi
 // remove one. It exceeds that function's reach, which moves back with each removal.
 const heldDenials = 1000
 
-// A selection applies --denied, --request and --limit to the records of one journal.
+// A selection applies --denied and --limit to the records of one journal.
 type selection struct {
-	denied  bool
-	request string
-	limit   int
+	denied bool
+	limit  int
 
 	taken int                // the number of selected records that takeFinal has returned
 	held  []wire.AuditRecord // the later ones
@@ -273,9 +267,6 @@ type selection struct {
 
 // add holds r if it is selected, and reports whether the limit is reached.
 func (s *selection) add(r wire.AuditRecord) (full bool) {
-	if s.request != "" && r.RequestID != s.request {
-		return false
-	}
 	if s.denied {
 		s.held = withoutChallenge(s.held, &r)
 		if !isDenied(&r) {

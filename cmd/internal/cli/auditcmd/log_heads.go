@@ -101,9 +101,7 @@ func requestHead(ctx context.Context, c *client.Client, n wire.Node, size uint64
 		return signedHead{}, errors.New("it is quarantined")
 	}
 	response, err := c.LogHead(ctx, size, client.At(n.Addrs.API))
-	if e, ok := errors.AsType[*wire.Error](err); ok && e.MayNeedNewerServer() {
-		return signedHead{}, errors.New("it runs an older release; upgrade it")
-	} else if err != nil {
+	if err != nil {
 		return signedHead{}, err
 	}
 	h, err := verifyHead(*response)

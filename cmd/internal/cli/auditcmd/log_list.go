@@ -60,15 +60,15 @@ func (f logFilter) matches(e *wire.Event) bool {
 		e.At >= f.since && (f.until == 0 || e.At < f.until)
 }
 
-// searchLog passes the matching events to each. It filters in the client, so it also works with nodes
-// of older releases. Matches may be rare, so it reads full pages whatever --limit is.
+// searchLog passes the matching events to each. It filters in the client. Matches may be rare, so it
+// reads full pages whatever --limit is.
 func searchLog(s *cmdutil.Session, f logFilter, each func([]wire.LogEntry) error) (found wire.List[wire.LogEntry], _ error) {
 	limit, count := s.Int("limit"), 0
 	query := []client.Option{client.Query(wire.QueryFrom, fmt.Sprint(s.Uint64("from")))}
 	if f == (logFilter{}) || limit < 0 { // ReadList rejects a negative limit
 		return cmdutil.ReadList(s, (*client.Client).Log, each, query...)
 	}
-	if f.since != 0 { // spares the node the older archive files; older releases ignore it
+	if f.since != 0 { // spares the node the older archive files
 		query = append(query, client.Query(wire.QuerySince, f.since.String()))
 	}
 	for cursor := s.String("cursor"); ; {

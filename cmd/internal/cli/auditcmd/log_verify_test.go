@@ -194,7 +194,7 @@ func TestEvidenceUsage(t *testing.T) {
 	}
 }
 
-// serve returns a cluster with a voter for each head. A voter without a statement runs an older release.
+// serve returns a cluster with a voter for each head. A voter without a statement refuses the request.
 func (l *sampleLog) serve(entries []wire.LogEntry, heads []wire.LogHead) http.HandlerFunc {
 	nodes := []wire.Node{{Name: "replica"}}
 	for i, head := range heads {
@@ -203,8 +203,8 @@ func (l *sampleLog) serve(entries []wire.LogEntry, heads []wire.LogHead) http.Ha
 				clitest.Respond(w, head)
 				return
 			}
-			w.WriteHeader(http.StatusNotFound)
-			clitest.Respond(w, wire.Error{Code: wire.NotFound, Message: "no such path", Unrecognized: true})
+			w.WriteHeader(http.StatusForbidden)
+			clitest.Respond(w, wire.Errorf(wire.Denied, "the request is denied"))
 		}))
 		l.t.Cleanup(server.Close)
 		name := "n" + strconv.Itoa(i+1)
@@ -241,7 +241,7 @@ func TestDumpWithHeads(t *testing.T) {
 		output  string
 	}{
 		"growing log":  {append(l.entries, wire.LogEntry{Number: 3}), []wire.LogHead{n1, n2, l.sign("n3")}, 0, true, "3 of 3"},
-		"older node":   {l.entries, []wire.LogHead{n1, n2, {}}, 0, true, "n3 did not sign: it runs an older release"},
+		"refusal":      {l.entries, []wire.LogHead{n1, n2, {}}, 0, true, "n3 did not sign: the request is denied"},
 		"relayed head": {l.entries, []wire.LogHead{n1, n1, {}}, 3, false, "n2 did not sign"},
 		"fork":         {l.entries, []wire.LogHead{n1, n2, l.sign("n3", forkedRoot)}, 5, true, "forked"},
 		"short log":    {l.entries[:2], []wire.LogHead{n1, n2, {}}, 5, false, "end after 2"},

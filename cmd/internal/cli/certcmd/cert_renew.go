@@ -314,10 +314,6 @@ func successor(s *cmdutil.Session, ctx context.Context, cert *x509.Certificate, 
 	}
 	in := wire.RenewCertificate{CSR: string(csr), At: wire.Time(at), Proof: proof, TTL: ttl, DiscardsKey: !keyfile.SameKey(key.Public(), next.Public())}
 	issued, err := sendRenewal(s, ctx, c, cert, in, id)
-	if refused, ok := errors.AsType[*wire.Error](err); ok && in.DiscardsKey && refused.MayNeedNewerServer() {
-		in.DiscardsKey = false // older nodes reject the field
-		issued, err = sendRenewal(s, ctx, c, cert, in, id)
-	}
 	if wire.CodeOf(err) == wire.ProfileNotFound {
 		return nil, explainMissingProfile(ctx, c, cert, err)
 	}

@@ -46,9 +46,7 @@ func untrackedRenewalInfo(ctx context.Context, c *client.Client, cert *renewable
 		return nil, fmt.Errorf("the cluster has no record of it, so its renewal will fail: replace it with %s", cert.issueCommand)
 	}
 	status, err := c.CertificateStatusByIssuer(ctx, cert.x509)
-	if wire.CodeOf(err) == wire.NotFound {
-		return &wire.RenewalInfo{}, nil
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	info := new(wire.RenewalInfo)

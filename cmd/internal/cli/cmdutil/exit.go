@@ -147,7 +147,7 @@ func describeRefusal(err error) ErrorInfo {
 		case refused.HTTPStatus() == http.StatusServiceUnavailable:
 			out.Exit = ExitUnavailable
 		}
-		if refused.MayNeedNewerServer() {
+		if refused.Unrecognized {
 			out.Hint = "a node may run an older release than this client; check the versions with chancery status, and upgrade every node"
 		}
 		if refused.Code == wire.StaleRequestID {

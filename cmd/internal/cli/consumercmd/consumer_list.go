@@ -1,7 +1,6 @@
 package consumercmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -62,7 +61,7 @@ func listConsumers(s *cmdutil.Session) error {
 	for _, x := range l.Items {
 		v.Names = append(v.Names, x.Name)
 		for _, k := range x.Keys {
-			v.Rows = append(v.Rows, []string{x.Name, string(x.Class), x.Owner, k.Key, fmt.Sprint(k.Confirmed), fmt.Sprint(k.Expect), x.StateOf(&k), output.Time(k.LastSeenAt), trustText(k.Trust)})
+			v.Rows = append(v.Rows, []string{x.Name, string(x.Class), x.Owner, k.Key, fmt.Sprint(k.Confirmed), fmt.Sprint(k.Expect), x.StateOf(&k), output.Time(k.LastSeenAt), string(k.Trust)})
 		}
 	}
 	for _, x := range l.Shadow { // unregistered consumers: they have only an address, which no command accepts
@@ -71,14 +70,8 @@ func listConsumers(s *cmdutil.Session) error {
 	return s.PrintPage(v, l.Next)
 }
 
-// trustText shows the missing state from an older node as unknown.
-func trustText(state wire.TrustState) string { return string(cmp.Or(state, wire.TrustUnknown)) }
-
 func trustWithDetail(state wire.TrustState, detail string) string {
-	switch {
-	case state == "":
-		return trustText(state) + " (the node runs an older release: use chancery report revocations --verifiers)"
-	case detail == "":
+	if detail == "" {
 		return string(state)
 	}
 	return fmt.Sprintf("%s (%s)", state, detail)

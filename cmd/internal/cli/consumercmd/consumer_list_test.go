@@ -29,7 +29,7 @@ func TestConsumerListShowsTrust(t *testing.T) {
 	for trust, want := range map[wire.TrustState]string{
 		wire.TrustRevoked: "behind - trusts",
 		wire.TrustLoaded:  "confirmed - loaded",
-		"":                "has the keys - unknown", // from an older node
+		wire.TrustUnknown: "has the keys - unknown",
 	} {
 		key := wire.ConsumerKey{Key: "corp", Confirmed: 1, Expect: 1, LastSeenAt: 1, Trust: trust}
 		list := wire.ConsumerList{Items: []wire.ConsumerView{{Name: "edge", Class: "required", Owner: "o", Keys: []wire.ConsumerKey{key}}}}

@@ -252,9 +252,6 @@ func describeConstraints(n lifecycle.NameConstraints) string {
 
 // addOrigin describes where an issuer's key and certificates come from.
 func addOrigin(v *output.View, is *wire.Issuer) {
-	if is.Custody == "" { // the node runs an older release
-		return
-	}
 	v.AddField("custody", string(is.Custody))
 	v.AddField("provenance", string(is.Provenance))
 	v.AddField("holders", output.OrDash(strings.Join(is.Holders, ", ")))

@@ -139,10 +139,8 @@ func TestNodeWait(t *testing.T) {
 
 func TestOlderNodeGetsUpgradeHint(t *testing.T) {
 	for refusal, want := range map[*wire.Error]bool{
-		wire.Errorf(wire.Malformed, `unknown field "sharing"`):                                                    true,
-		wire.Errorf(wire.NotFound, `there is no path "/v1/keys/k/transfers"`).WithHint("GET " + wire.PathOpenAPI): true,
-		{Code: wire.Malformed, Message: "reworded", Unrecognized: true}:                                           true,
-		wire.Errorf(wire.NotFound, "no such webhook"):                                                             false,
+		{Code: wire.Malformed, Message: "reworded", Unrecognized: true}: true,
+		wire.Errorf(wire.NotFound, "no such webhook"):                   false,
 	} {
 		if hint := cmdutil.DescribeError(refusal).Hint; strings.Contains(hint, "upgrade every node") != want {
 			t.Errorf("%v: hint %q", refusal, hint)

@@ -156,7 +156,7 @@ func TestUnknownIsNeverClean(t *testing.T) {
 	t.Chdir(t.TempDir())
 	older := func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNotFound)
-		clitest.Respond(w, wire.Errorf(wire.NotFound, "no such path").WithHint("GET %s", wire.PathOpenAPI))
+		clitest.Respond(w, wire.Error{Code: wire.NotFound, Message: "no such path", Unrecognized: true})
 	}
 	if got := clitest.Run(t, older, "scan ."); got.Code != 1 || !strings.Contains(got.Stderr, "older release") {
 		t.Errorf("an older node gives %+v", got)
