@@ -213,7 +213,7 @@ func (t *attempts) answer(ctx context.Context, base string, resp *http.Response,
 			t.uncertain = t.uncertain || cl.mutation
 			return result{err: err, retry: errors.Is(err, ErrWentBack), answered: true}, ""
 		}
-		// The call has succeeded: revocations skip the epoch check, and older servers have none.
+		// The call has succeeded: revocations skip the epoch check.
 		t.client.acceptRecovery(err)
 	}
 	if err := decodeAnswer(resp, b, t.out); err != nil {

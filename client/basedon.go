@@ -95,7 +95,7 @@ func identitiesOf(p *wire.Principal) (rules []lifecycle.Identity) {
 }
 
 // rememberRead stores the default of BasedOn for the changes that need IfMatch. Those are always
-// built from a read, and older programs do not declare it.
+// built from a read, even if the caller does not pass BasedOn.
 func (c *Client) rememberRead(path string, response any) {
 	switch response.(type) {
 	case *wire.Cluster, *wire.Policy, *wire.ConsumerView:

@@ -23,7 +23,7 @@ const longPollGrace = 3 * time.Second
 var (
 	// errNotModified ends a long poll whose resource has not changed.
 	errNotModified = errors.New("not modified")
-	// errNoLongPoll means that an older node, a full node or a cache has responded without waiting.
+	// errNoLongPoll means that a full node or a cache has responded without waiting.
 	errNoLongPoll = errors.New("the server does not wait for changes")
 )
 
@@ -84,7 +84,7 @@ func newPublicCall(path string) *call {
 	return cl
 }
 
-// A taggedTrustSet is a verified trust set with its entity tag, which older nodes do not send.
+// A taggedTrustSet is a verified trust set with its entity tag, if the response had one.
 type taggedTrustSet struct {
 	*wire.TrustSetClaims
 	etag string

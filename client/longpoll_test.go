@@ -34,7 +34,7 @@ func holdUntilChanged(w http.ResponseWriter, r *http.Request, etag func() string
 
 func TestFollowerWaitsForChanges(t *testing.T) {
 	for server, within := range map[string]time.Duration{
-		"node": 100 * time.Millisecond, "older node": defaultLook, "cache": defaultLook, "replay": defaultLook,
+		"node": 100 * time.Millisecond, "node without a long poll": defaultLook, "cache": defaultLook, "replay": defaultLook,
 		"hang up": defaultLook, "false 304": defaultLook, "dead connection": defaultLook + longPollGrace,
 	} {
 		t.Run(server, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestFollowerWaitsForChanges(t *testing.T) {
 				cluster.public = startNode(t, func(w http.ResponseWriter, r *http.Request) {
 					requests.Add(1)
 					switch {
-					case server == "older node":
+					case server == "node without a long poll":
 						cluster.locked(cluster.publish)(w, r)
 					case server == "node" || r.Header.Get("Prefer") == "":
 						if !holdUntilChanged(w, r, etag) {
@@ -128,9 +128,9 @@ func TestWaitForKRL(t *testing.T) {
 		}
 
 		for name, public := range map[string]string{
-			"older node": startNode(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(first)) }).URL,
-			"cache":      startNode(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotModified) }).URL,
-			"empty body": startNode(t, func(http.ResponseWriter, *http.Request) {}).URL,
+			"node without a long poll": startNode(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(first)) }).URL,
+			"cache":                    startNode(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotModified) }).URL,
+			"empty body":               startNode(t, func(http.ResponseWriter, *http.Request) {}).URL,
 		} {
 			c := newClient(t, Config{Addrs: []string{node.URL}, Public: []string{public}})
 			if got, err := c.WaitForKRL(t.Context(), "ssh", []byte(first), time.Minute); err == nil {

@@ -349,7 +349,7 @@ func FuzzVerifyStatus(f *testing.F) {
 	})
 }
 
-// Before format 6, the leader's CA issues the status certificates of all nodes.
+// In this test, another node's CA has issued the node's status certificate.
 func TestStatusOfRemovedNodeIsRejected(t *testing.T) {
 	leader := newStatusCA(t, ourCluster)
 	caOf := func(node string) *x509.Certificate {

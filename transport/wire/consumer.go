@@ -113,7 +113,7 @@ type ConsumerView struct {
 	AsOf               Time                    `json:"as_of,omitzero"`
 	Ephemeral          bool                    `json:"ephemeral,omitempty"`
 
-	// Trust is the least safe state of its keys, for all revocations of keys and certificates. Older nodes omit it.
+	// Trust is the least safe state of its keys, for all revocations of keys and certificates.
 	Trust            TrustState `json:"trust,omitempty"`
 	TrustDetail      string     `json:"trust_detail,omitempty"` // the cause, in one sentence
 	TrustingMachines int        `json:"trusting_machines"`      // how many machines accept something that is revoked
@@ -158,14 +158,14 @@ type ConsumerKey struct {
 	UnprovenAlgorithm lifecycle.Algorithm `json:"unproven_algorithm,omitempty"`
 
 	// FailedProbes is the number of instances whose probe accepted a sample or a forgery. It also counts
-	// the inconclusive probes of older agents.
+	// an inconclusive probe that was stored without endpoints.
 	FailedProbes int `json:"failed_probes,omitempty"`
 
-	// Trust is the least safe state of its machines, including those that have not reported. Older nodes omit it.
+	// Trust is the least safe state of its machines, including those that have not reported.
 	Trust       TrustState `json:"trust,omitempty"`
 	TrustDetail string     `json:"trust_detail,omitempty"` // the cause, in one sentence
 
-	// State is confirmed, has the keys, behind, lapsed, never seen or retired. Older nodes omit it.
+	// State is confirmed, has the keys, behind, lapsed, never seen or retired. Nodes of 0.7.0 omit it.
 	State string `json:"state,omitempty"`
 }
 
@@ -204,11 +204,11 @@ type ConsumerInstance struct {
 	Files lifecycle.VerifierFiles `json:"files,omitempty"` // "crl", "none", or omitted for public keys
 	Probe string                  `json:"probe,omitempty"` // the result of its last probe
 
-	// Trust is its least safe state for all revocations. Older nodes omit it.
+	// Trust is its least safe state for all revocations.
 	Trust       TrustState `json:"trust,omitempty"`
 	TrustDetail string     `json:"trust_detail,omitempty"` // the cause, in one sentence
 
-	Endpoints []ProbedEndpoint `json:"endpoints,omitempty"` // older agents report none
+	Endpoints []ProbedEndpoint `json:"endpoints,omitempty"` // empty without a probe
 }
 
 // ConsumerList is a page of consumers. It also lists unregistered clients that fetch keys.

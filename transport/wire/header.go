@@ -69,8 +69,8 @@ const (
 // credential, it must be absent or specify that credential's principal.
 const HeaderPrincipal = "Chancery-Principal"
 
-// HeaderFormat carries the newest state format whose fields the client knows. If a change replaces an
-// object, the cluster does not take the omission of a newer field as a request to remove it.
+// HeaderFormat carries the newest state format whose fields the client knows. The cluster refuses a
+// change that replaces an object if the client could thereby remove a field that it does not know.
 const HeaderFormat = "Chancery-Format"
 
 // BearerScheme precedes the token in the Authorization header. TokenPrefix begins every

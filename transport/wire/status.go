@@ -23,7 +23,7 @@ type Status struct {
 
 	SignedChanges lifecycle.SignedChanges `json:"signed_changes,omitempty"`
 
-	Redundancy *Redundancy `json:"redundancy,omitempty"` // nil if the node runs an older release
+	Redundancy *Redundancy `json:"redundancy,omitempty"`
 
 	// Regions lists the regions of the members by name. It is absent if no member has a region.
 	Regions []RegionStatus `json:"regions,omitempty"`
@@ -92,7 +92,7 @@ type NodeStatus struct {
 	ID            string               `json:"id"`
 	Status        lifecycle.NodeStatus `json:"status"`
 	Roles         []string             `json:"roles"`
-	APIAddr       string               `json:"api_addr,omitempty"` // host and port; older nodes omit it
+	APIAddr       string               `json:"api_addr,omitempty"` // host and port; nodes of 0.7.0 omit it
 	State         string               `json:"state"`              // leader, follower, candidate, unreachable
 	Version       string               `json:"version"`
 	AppliedIndex  uint64               `json:"applied_index"`

@@ -92,8 +92,8 @@ type Verifier struct {
 	Detail   string                  `json:"detail,omitempty"`
 	TestedAt Time                    `json:"tested_at,omitzero"` // when its service rejected the sample
 
-	// Endpoints has each address or command that it probes. State is the least safe of theirs. Older agents
-	// report none. It is a pointer so that programs can compare a Verifier; read it with EndpointList.
+	// Endpoints has each address or command that it probes. State is the least safe of theirs.
+	// It is a pointer so that programs can compare a Verifier; read it with EndpointList.
 	Endpoints *[]VerifierEndpoint `json:"endpoints,omitempty"`
 }
 

@@ -70,7 +70,7 @@ func (p *longPoll) warnOnce(text string) {
 }
 
 // awaitChange reports whether the server's CRLs change before ctx's deadline. It reconnects after a
-// failure, but gives up on a server that never waits, such as a cache or an older node.
+// failure, but gives up on a server that never waits, such as a cache.
 func (s *server) awaitChange(ctx context.Context, failed bool, poll *longPoll) bool {
 	etag := strings.TrimPrefix(s.cache.listing(s.source).ETag, "W/")
 	if etag == "" && failed {

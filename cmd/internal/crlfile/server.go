@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// acceptIndex gets an index from a node, and the file from an older node or any other server.
+	// acceptIndex gets an index from a node, and the file from any other server.
 	acceptIndex = wire.TypeCRLIndex + ", */*;q=0.5"
 	// maxETagAge limits the use of an entity tag that cannot be checked against the content. One forged
 	// response could otherwise hide a CRL until its successor is published.

@@ -66,7 +66,7 @@ type Change struct {
 	// client does not sign it if they are not the stored ones. It is nil if the request uses none
 	// of them.
 	basedOn client.Option
-	// Nodes of older releases check basedOn only for signed changes, so Send also compares.
+	// Send also compares, so that it retries only if the object is still the one that was planned.
 	// before is the object as the plan saw it. reload reads it again, with its revision if the API
 	// accepts one as a precondition. Both are nil if the request fails for an existing object.
 	before any

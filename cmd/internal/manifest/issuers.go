@@ -181,11 +181,11 @@ func (p *planner) checkTerms(c *Change, h Hierarchy, have, want Terms) {
 // request returns the request that replaces have with t.
 func (t Terms) request(have Terms) *wire.IssuerTerms {
 	s := t.stored()
-	var purposes *[]string // older servers reject the field
+	var purposes *[]string
 	if len(t.ExtendedUsage)+len(have.ExtendedUsage) > 0 {
 		purposes = new(append([]string{}, t.ExtendedUsage...))
 	}
-	var subject *[]string // likewise
+	var subject *[]string
 	if len(t.Subject)+len(have.Subject) > 0 {
 		subject = new(append([]string{}, t.Subject...))
 	}

@@ -64,7 +64,7 @@ type keyState struct {
 
 const parallelReads = 8
 
-var errOldNode = errors.New("a node runs an older release that does not report its whole configuration: upgrade every node")
+var errMissingPublicKey = errors.New("the node's response lacks a public key: check the nodes' versions with chancery status")
 
 // ReadState reads a cluster. It reads the details only of the keys and issuers that wanted selects.
 func ReadState(ctx context.Context, c *client.Client, wanted func(name string) bool, opts ...client.Option) (*State, error) {
@@ -273,7 +273,7 @@ func idpOf(p *wire.IDP) (out IDP, err error) {
 	for _, k := range p.Keys {
 		spki, err := base64.StdEncoding.DecodeString(k.PublicKey)
 		if err != nil || len(spki) == 0 {
-			return out, errOldNode
+			return out, errMissingPublicKey
 		}
 		keys = append(keys, lifecycle.IDPKey{KID: k.KID, Alg: string(k.Alg), SPKI: spki})
 	}
@@ -311,7 +311,7 @@ func keyOf(k *wire.Key) (keyState, error) {
 	out.imported = out.imported || newest.Provenance.External()
 	if shared := newest.Shared; k.Custody == lifecycle.Shared && shared != nil {
 		if shared.EscrowKeySHA256 != "" && len(shared.EscrowKey) == 0 {
-			return out, errOldNode
+			return out, errMissingPublicKey
 		}
 		out.Nodes, out.Escrow, out.NoEscrow = shared.Holders, publicKeyPEM(shared.EscrowKey), len(shared.EscrowKey) == 0
 	} else if k.Node != "" {

@@ -109,7 +109,7 @@ func bindAccount(s *cmdutil.Session) error {
 	in, accounts := wire.BindAccount{Principal: s.Arg(0), Issuer: s.String("issuer"), TTL: ttl}, "one account"
 	if uses := s.Int("uses"); uses < 1 {
 		return cmdutil.Usagef("--uses must be at least 1")
-	} else if uses > 1 { // older nodes reject the field
+	} else if uses > 1 {
 		in.Uses, accounts = uses, fmt.Sprintf("%d accounts", uses)
 	}
 	c, file, err := s.PrepareSecret()

@@ -89,7 +89,7 @@ func pollCRL(s *cmdutil.Session, op *wire.Operation, stop func() bool) (loggedOu
 	warnings := op.Warnings
 	for op.AwaitsCRL() && !stop() && ctx.Err() == nil {
 		pause := time.After(crlHold)
-		// An error is retried. A node of an older release rejects this level, for example.
+		// An error is retried.
 		latest, err := s.Conn.Operation(ctx, op.RequestID, client.Wait(wire.Published, crlHold))
 		if len(op.BlockedLogins) > 0 && wire.CodeOf(err) == wire.Unauthenticated {
 			op.Warnings = append(op.Warnings, "the change is committed, but your login is revoked, so the command cannot check that it is on a CRL")

@@ -383,7 +383,7 @@ func AwaitNode(s *cmdutil.Session, name string) (node *wire.Node, err error) {
 			}
 		}
 		if node.Readiness == nil {
-			return name + " does not report its readiness; it may run an older release", nil
+			return name + " does not report its readiness; another node may have its address", nil
 		}
 		if node.Readiness.KeystoreEmpty {
 			return "", fmt.Errorf("the key store of %s is empty; reconnect its HSM, or run chancery node reprovision %[1]s", name)

@@ -119,7 +119,7 @@ func TestNodeWait(t *testing.T) {
 	}{
 		{wire.Node{Readiness: &wire.Readiness{}}, cmdutil.ExitOK, ""},
 		{wire.Node{Readiness: &wire.Readiness{Pending: []string{"promotion"}}}, cmdutil.ExitUnavailable, "waiting for promotion"},
-		{wire.Node{}, cmdutil.ExitUnavailable, "older release"},
+		{wire.Node{}, cmdutil.ExitUnavailable, "does not report its readiness"},
 		{wire.Node{Status: lifecycle.Removed}, cmdutil.ExitRefused, "was removed"},
 	} {
 		var requests atomic.Int32

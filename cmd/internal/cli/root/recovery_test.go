@@ -20,7 +20,7 @@ import (
 )
 
 func TestRecoveryWarnsOnce(t *testing.T) {
-	for name, checksEpoch := range map[string]bool{"current server": true, "older server": false} {
+	for name, checksEpoch := range map[string]bool{"with the epoch check": true, "without it, as for a revocation": false} {
 		t.Run(name, func(t *testing.T) {
 			var epoch, applied atomic.Int64
 			node := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
