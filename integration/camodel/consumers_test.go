@@ -10,7 +10,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/consumer"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -61,8 +60,7 @@ func (w *world) checkLeafReport(l *leaf) {
 }
 
 // confirm sometimes has the machine of a consumer load its issuer's current or previous files, and
-// report them. Format 7 judges a report only when it arrives, so there the machine repeats it if a
-// CA has a new certificate, as a running agent would.
+// report them.
 func (w *world) confirm(is *issuer) {
 	files := is.machine
 	switch {
@@ -70,10 +68,9 @@ func (w *world) confirm(is *issuer) {
 		files = is.own
 	case w.oneIn(5, "previous "+is.Name):
 		files = is.previous
-	case w.format > command.Format7, len(files.roots) == 0, is.confirmedCerts == len(w.caCerts):
+	default:
 		return
 	}
-	is.confirmedCerts = len(w.caCerts)
 	isNew := func(root *x509.Certificate) bool { return !slices.Contains(is.machine.roots, root) }
 	files.roots = slices.Concat(filter(files.roots, isNew), is.machine.roots) // few operators remove a root
 	store := &consumer.TrustStore{CRLs: map[string]uint64{}}

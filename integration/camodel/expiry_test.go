@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -296,25 +295,12 @@ func (w *world) outlastsCA(ch chain) bool {
 	})
 }
 
-// checkStoppedCRLs requires that cert status and status give the cause and the remedy, if a certificate
-// fails only because it outlasts the current certificate of a CA before format 9.
-func (w *world) checkStoppedCRLs(l *leaf) {
+// noteOutlastedCA records that a certificate outlasts the current certificate of a CA. The other rules
+// require that it verifies, and that OCSP responds.
+func (w *world) noteOutlastedCA(l *leaf) {
 	ch := l.delivered.direct()
-	if !w.outlastsCA(ch) || l.unrecorded || !w.intactFromFormat9(ch) || l.forbiddenBy(ch.toRoot()) {
-		return
-	}
-	if w.format >= command.Format9 {
-		w.done["outlasts-ca"] = true // the other rules require that it verifies, and that OCSP responds
-		return
-	}
-	w.done["outlasts-ca-before-format-9"] = true
-	const remedy = "cluster raise-format"
-	if d := w.statusOf(l).Deadline; d == nil || !d.Passed || !strings.Contains(d.Detail, remedy) {
-		broken("stopped-crl-status", "a CA of %s signs no CRLs before format 9, but its status has the deadline %v", l.describe(), d)
-	}
-	explains := func(p wire.Problem) bool { return strings.Contains(p.Message+p.Hint, remedy) }
-	if !l.renewed && !w.isReissued(l) && !slices.ContainsFunc(w.problems, explains) {
-		broken("stopped-crl-problem", "a CA of %s signs no CRLs before format 9, but status does not report that", l.describe())
+	if w.outlastsCA(ch) && !l.unrecorded && w.intact(ch) && !l.forbiddenBy(ch.toRoot()) {
+		w.done["outlasts-ca"] = true
 	}
 }
 
@@ -322,14 +308,14 @@ func (w *world) checkStoppedCRLs(l *leaf) {
 // revokes a certificate with its earlier chain. Random histories rarely get there.
 func TestMoveBelowRootThatExpiresSooner(t *testing.T) {
 	var history []step
-	for name := range strings.FieldsSeq("create-root create offline-root import move wait raise-format raise-format revoke-leaf wait") {
+	for name := range strings.FieldsSeq("create-root create offline-root import move wait raise-format revoke-leaf revoke-leaf wait") {
 		history = append(history, step{len(history) + 1, operationNamed(name)})
 	}
-	for name, seed := range map[string]int{"shared key": 304, "distributed key": 356} { // they begin in format 7
+	for name, seed := range map[string]int{"shared key": 304, "distributed key": 356} { // they begin in format 9
 		t.Run(name, func(t *testing.T) {
 			r := play(t, scenario{seed: seed, varied: true}, history)
-			if r.violation != nil || !r.done["outlasts-ca-before-format-9"] || !r.done["outlasts-ca"] || !r.done["revoke-leaf"] {
-				t.Errorf("want certificates that outlast their CA, before and after format 9: %s", r)
+			if r.violation != nil || !r.done["outlasts-ca"] || !r.done["revoke-leaf"] {
+				t.Errorf("want certificates that outlast their CA: %s", r)
 			}
 		})
 	}

@@ -3,8 +3,6 @@ package camodel
 import (
 	"crypto/x509"
 	"slices"
-
-	"github.com/chancery-project/chancery/fsm/command"
 )
 
 // These are the limits that docs/reference/certificates.md states under "A CA with several
@@ -38,10 +36,4 @@ func (l *leaf) predatesReleaseOfCross() bool {
 // still last. No record shows status which chains they have.
 func (w *world) mayHaveAnyChain(l *leaf) bool {
 	return l.unstored && w.clock.Now().Before(l.NotAfter.Add(day))
-}
-
-// certifiesResponders reports whether a key must renew its OCSP responders. A lost or suspended one
-// cannot. Before format 8, neither can one whose current certificate is revoked: see the upgrade notes.
-func (w *world) certifiesResponders(k *caKey) bool {
-	return !k.disturbed && (w.format > command.Format7 || !k.currentChain().condemned())
 }

@@ -79,7 +79,7 @@ func newCluster(t *testing.T, seed int) *cluster {
 	c.log = ledgertest.New(t, ledgertest.WithClock(c.clock))
 	c.format = command.MaxFormat
 	if seed%4 == 0 { // an upgraded cluster that has not raised its format yet
-		c.format = command.Format7
+		c.format = command.Format9
 	}
 	ids := ledgertest.GenesisIn(t, c.log, c.format, "node1", "node2")
 	c.log.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: ledgertest.Admin, Kind: lifecycle.Person,

@@ -163,9 +163,6 @@ func (w *world) certifyExternal(k, by *caKey) bool {
 	if err != nil {
 		return w.did(err, "issuer csr for %s", k)
 	}
-	if k.current != nil {
-		w.raiseFormat() // format 7 retains too little of a replaced certificate: see the upgrade notes
-	}
 	csr := newParsed(x509.ParseCertificateRequest).fromPEM(response.PEM)[0]
 	template := new(x509.Certificate)
 	if w.oneIn(2, "parent's limits") { // they apply where the request has none

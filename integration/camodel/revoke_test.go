@@ -54,13 +54,10 @@ func (w *world) revoke(c *certificate, reason lifecycle.Reason) bool {
 	if !w.did(w.change(wire.PathRevokeCertificates, "", in), "cert revoke %s --reason %s", c, reason) {
 		return false
 	}
-	if isCompromise(reason) && c.key != nil && c.key.issuer != nil && w.format >= command.Format9 {
+	if isCompromise(reason) && c.key != nil && c.key.issuer != nil {
 		w.checkKeyRevoked(c, reason)
 	}
 	c.markRevoked(reason)
-	if isCompromise(reason) && c.isCross() && w.format < command.Format9 {
-		c.key.suspected = true // only the operator revokes the root's key, or the raise to format 10
-	}
 	if c.key != nil && c != c.key.current {
 		w.done["revoke-other-cert"] = true
 	}
@@ -109,9 +106,6 @@ func (w *world) release() bool {
 	c := pick(w, "certificate", filter(w.certificates(), func(c *certificate) bool { return c.revoked == lifecycle.CertificateHold })...)
 	if c.signer.issuer == nil {
 		return w.relist(c, "")
-	}
-	if c.key != nil && c.signer.outside != nil {
-		w.raiseFormat() // the hold may predate the import of its signer: see the upgrade notes
 	}
 	in := wire.ReleaseCertificates{Certificates: []string{encodePEM(c.Certificate)}, Comment: comment}
 	if !w.did(w.change(wire.PathReleaseCertificates, "", in), "cert release %s", c) {

@@ -53,7 +53,7 @@ func (w *world) checkRules() {
 		w.checkIssuerFiles(l, got)
 		w.checkStatus(l, got)
 		w.checkLeafDates(l, late)
-		w.checkStoppedCRLs(l)
+		w.noteOutlastedCA(l)
 		if w.isDue(l, fmt.Sprint(got, l.revoked, l.signer.ended, l.signer.compromised, l.delivered.condemned())) {
 			w.checkOCSP(l, got)
 			w.checkLeafReport(l)
@@ -136,10 +136,6 @@ func (w *world) untouched(ch chain) bool {
 
 // intact is untouched, except that the root may have got narrower limits.
 func (w *world) intact(ch chain) bool {
-	return w.intactFromFormat9(ch) && (w.format >= command.Format9 || !w.outlastsCA(ch)) // see checkStoppedCRLs
-}
-
-func (w *world) intactFromFormat9(ch chain) bool {
 	for _, c := range ch {
 		if c.revoked != "" || c.signer.disturbed || !w.published.current(c.Certificate) {
 			return false
@@ -287,7 +283,7 @@ func (w *world) checkOCSP(l *leaf, got verdict) {
 		broken("ocsp-good", "OCSP reports good for %s, but it is revoked, or its CA is compromised", l.describe())
 	case answer == "good" || got != accepted || w.pathOf(l).condemned():
 	case answer == "unknown" && l.unrecorded:
-	case answer == "revoked" || w.certifiesResponders(l.signer):
+	case answer == "revoked" || !l.signer.disturbed: // a lost or suspended key cannot renew its OCSP responders
 		broken("ocsp-bad", "%s verifies, but OCSP reports: %s", l.describe(), answer)
 	}
 }

@@ -62,8 +62,7 @@ type issuer struct {
 
 	certifiers []*caKey // the keys of its parent that have certified it since its last move
 
-	confirmedCerts int // the number of CA certificates at that report
-	reportedIn     int // the step of that report
+	reportedIn int // the step in which its machine last reported
 }
 
 func (is *issuer) String() string { return is.Name }
