@@ -70,6 +70,7 @@ var fieldTable = []struct {
 	{command.AdvanceClock{}, nodeSigned, "Readings"},
 	{command.ClockReading{}, nodeSigned, "Node At"},
 	{command.RaiseFormat{}, derivedField, "Format"},
+	{command.Migrate{}, derivedField, "Format"},
 	{command.MarkCheckpoint{}, falseRecord, "Snapshot"},
 	{command.RecordCheckpoint{}, nodeSigned, "MarkIndex LogSize Root Digest Voters"},
 	{command.NoteDelivered{}, falseRecord, "Items"},
