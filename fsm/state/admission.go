@@ -48,7 +48,7 @@ func (v *View) hasSigner(k *lifecycle.Key, ver *lifecycle.Version, now lifecycle
 }
 
 func (x *tx) checkAdmissionConfirmed(i *lifecycle.Instance) Outcome {
-	if !x.enforces(command.Format7) {
+	if x.Cluster().Format < command.Format7 {
 		return Outcome{}
 	}
 	if holdouts := x.view().AdmissionHoldouts(i, x.clock); len(holdouts) > 0 {
@@ -65,7 +65,7 @@ func (x *tx) admitsAtOnce(k *lifecycle.Key, v *lifecycle.Version, i *lifecycle.I
 
 // skipsAdmission reports whether c refers to the new key pairs of an active version that wait for consumers.
 func (x *tx) skipsAdmission(c *command.SkipGate, v *lifecycle.Version) bool {
-	return c.Gate == lifecycle.GateActivate && x.enforces(command.Format7) &&
+	return c.Gate == lifecycle.GateActivate && x.Cluster().Format >= command.Format7 &&
 		slices.ContainsFunc(x.Instances(v.Key, v.Number), func(i *lifecycle.Instance) bool { return len(x.view().AdmissionHoldouts(i, x.clock)) > 0 })
 }
 

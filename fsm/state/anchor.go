@@ -106,7 +106,7 @@ func (x *tx) isRevokedAbove(anchor *lifecycle.Anchor) bool {
 	if anchor.Revocation != nil {
 		return true
 	}
-	if !x.enforces(command.Format8) {
+	if x.Cluster().Format < command.Format8 {
 		return x.revokedInFormat7(x.anchorSigner(anchor)) != nil
 	}
 	return x.RevokedInChain(x.OperatedCA(anchor.SignerKID)) != nil

@@ -124,7 +124,7 @@ func revokedAtAnchor(ca *lifecycle.CACert) *RevokedCA {
 
 // enforcedRevocation is RevokedInChain for the rules of Apply.
 func (x *tx) enforcedRevocation(ca *lifecycle.CACert) *RevokedCA {
-	if !x.enforces(command.Format8) {
+	if x.Cluster().Format < command.Format8 {
 		return x.revokedInFormat7(ca)
 	}
 	return x.RevokedInChain(ca)

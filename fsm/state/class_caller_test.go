@@ -238,13 +238,13 @@ func TestPlansKeepLastSigningAdmin(t *testing.T) {
 			return f.l.Command(f.execution(1, admin))
 		},
 	} {
-		// Before format 6, Apply must agree with older nodes, and only the leader's dry run refuses.
+		// Before format 6, such an entry was accepted, and must be replayed.
 		for format, want := range map[uint64]state.Code{command.Format5: state.OK, command.Format6: state.IllegalTransition} {
 			t.Run(fmt.Sprint(way, " in format ", format), func(t *testing.T) {
 				f, admin, ops := withTwoSigningAdmins(t, format)
 				cmd := build(f, admin, ops)
-				if o := state.DryRun(f.l.View(), cmd); o.Code != state.IllegalTransition || !strings.Contains(o.Detail, "who can sign") {
-					t.Errorf("the dry run got %q (%s), want illegal_transition", o.Code, o.Detail)
+				if o := state.DryRun(f.l.View(), cmd); o.Code != want || (!o.OK() && !strings.Contains(o.Detail, "who can sign")) {
+					t.Errorf("the dry run got %q (%s), want %q", o.Code, o.Detail, want)
 				}
 				if o := f.propose(cmd); o.Code != want {
 					t.Errorf("got %q (%s), want %q", o.Code, o.Detail, want)

@@ -196,7 +196,7 @@ func TestOnlyAnAdminTakesAVote(t *testing.T) {
 		{"move to a spare", func(c voterCluster) (command.Header, command.Body) {
 			return c.header(c.sign(command.VoteMoveStatement(c.View().Cluster(), c.node("node3"), c.node("spare")), "node1", "node2")),
 				&command.SetNodeRoles{ID: c.node("spare").ID, Voter: true, Replaces: c.node("node3").ID}
-		}, result{dryRun: state.SignatureRequired}, result{state.SignatureRequired, state.SignatureRequired, true}},
+		}, result{}, result{state.SignatureRequired, state.SignatureRequired, true}},
 		{"removal before the join", func(c voterCluster) (command.Header, command.Body) {
 			c.Must(c.t, &command.SetNodeStatus{ID: c.node("node3").ID, Status: lifecycle.Quarantined})
 			c.addReplacementToken("node3", lifecycle.VoteSoon)

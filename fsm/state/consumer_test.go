@@ -326,19 +326,9 @@ func TestRepeatedEmptyReportDoesNotWithdraw(t *testing.T) {
 	f.no(state.WaitNotPassed, withdraw(2))
 }
 
-func TestLeaderIgnoresOlderReportBeforeFormat9(t *testing.T) {
+func TestOlderReportOpensGateBeforeFormat9(t *testing.T) {
 	f := skippedAhead(t, command.Format8)
-	v := f.l.View()
-	if g := v.Gate(v.Key(ci), v.Version(ci, 2), lifecycle.GateWithdraw, f.now()); g.Open {
-		t.Errorf("the leader's plan sees %+v", g)
-	}
-	if o := state.DryRun(v, f.l.Command(skip(2, lifecycle.GateWithdraw))); o.Code != state.FormatTooLow {
-		t.Errorf("dry run of a skip: got %+v, want %s", o, state.FormatTooLow)
-	}
 	cmd := f.l.Command(&command.WithdrawVersion{Key: ci, Version: 2})
-	if o := state.DryRun(v, cmd); o.Code != state.WaitNotPassed {
-		t.Errorf("dry run: got %+v, want %s", o, state.WaitNotPassed)
-	}
 	if o, err := f.l.Propose(t.Context(), cmd); err != nil || !o.OK() {
 		t.Errorf("a released leader's entry: got %+v and %v, want it applied", o, err)
 	}

@@ -14,7 +14,7 @@ import (
 func (x *tx) checkConsumerPrincipal(old *lifecycle.Principal, next *command.PrincipalRecord) Outcome {
 	allowed := command.PrincipalRecord{Name: old.Name, Kind: old.Kind, Grants: old.Grants, SSHKeys: old.SSHKeys, Certs: old.Certs,
 		SSOOnly: old.SSOOnly, Identities: next.Identities}
-	if !x.enforces(command.Format8) || !sameEncoding(&allowed, next) {
+	if x.Cluster().Format < command.Format8 || !sameEncoding(&allowed, next) {
 		return refuse(IllegalTransition, old.Name, "this is the principal of a consumer, and has its keys: change those with chancery consumer register --replace")
 	}
 	if x.Cluster().Format < command.Format8 {

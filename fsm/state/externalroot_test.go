@@ -9,7 +9,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// Apply rejects a lead's signed change from format 7 on. Before that, only the leader does.
+// Apply rejects a lead's signed change from format 7 on.
 func TestExternalRootOwnerIsEnforcedByFormat(t *testing.T) {
 	for format, want := range map[uint64]state.Code{command.Format6: "", command.Format7: state.SignatureRequired} {
 		p, key := newPKIWithFormat(t, format), ledgertest.PrincipalKey("lead")
@@ -17,8 +17,8 @@ func TestExternalRootOwnerIsEnforcedByFormat(t *testing.T) {
 			Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "pay-*"}}}})
 		p.ok(newIssuer("pay-ca", lifecycle.ExternalIssuer, "", p.nodes...))
 		cmd := p.l.SignedCommand(t, "lead", key, p.editIssuer("pay-ca", "another organization"))
-		if p.l.View().CheckSignatures(cmd).OK() {
-			t.Errorf("format %d: the leader would propose the change", format)
+		if o := p.l.View().CheckSignatures(cmd); o.Code != want {
+			t.Errorf("format %d: CheckSignatures = %+v, want %q", format, o, want)
 		}
 		if o, err := p.l.Propose(t.Context(), cmd); err != nil || o.Code != want {
 			t.Errorf("format %d: Apply = %+v, %v, want %q", format, o, err, want)

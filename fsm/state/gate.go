@@ -147,7 +147,7 @@ func (x *tx) view() *View { return NewView(&Root{hot: x.freeze()}, nil) }
 
 func (x *tx) gate(k *lifecycle.Key, v *lifecycle.Version, gate lifecycle.Gate) Gate {
 	g := x.view().Gate(k, v, gate, x.clock)
-	if gate == lifecycle.GateWithdraw && !x.enforces(command.Format9) && onlyBehind(g.Holdouts) {
+	if gate == lifecycle.GateWithdraw && x.Cluster().Format < command.Format9 && onlyBehind(g.Holdouts) {
 		g.Open, g.Confirmed, g.Holdouts = true, true, nil
 	}
 	return g

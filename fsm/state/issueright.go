@@ -236,7 +236,7 @@ func (x *tx) checkX509Right(node *lifecycle.Node, version uint64, c *lifecycle.C
 		return refuse(NoCACertificate, name, "the CA certificate of node %s is on the CRL since %s (%s)", node.Name, ca.Revocation.At, ca.Revocation.Reason)
 	case x.clock > x.issuesUntil(ca, c.Profile):
 		return refuse(NoCACertificate, name, "the CA certificate of node %s ended at %s", node.Name, ca.NotAfter)
-	case c.Profile != lifecycle.ProfileOCSP && x.enforces(command.Format7) && x.enforcedRevocation(ca) != nil: // rightToSign covers only callers
+	case c.Profile != lifecycle.ProfileOCSP && x.Cluster().Format >= command.Format7 && x.enforcedRevocation(ca) != nil: // rightToSign covers only callers
 		return refuse(NoCACertificate, name, "a CA in the chain of node %s was revoked or put on hold", node.Name)
 	}
 	if o := x.checkForInstance(name, c); !o.OK() {
@@ -257,7 +257,7 @@ func (x *tx) checkRenewal(c, old *lifecycle.Certificate, right *SigningRight) Ou
 	if old == nil || old.State != lifecycle.CertIssued || x.clock > old.NotAfter || old.Requester != c.Requester {
 		return refuse(Denied, c.Requester, "the certificate %s, which asks to be renewed, is none of %s that is valid", *c.Replaces, c.Requester)
 	}
-	if (old.SSH() || c.SSH()) && x.enforces(command.Format6) {
+	if (old.SSH() || c.SSH()) && x.Cluster().Format >= command.Format6 {
 		if o := x.checkSSHRenewal(old, c); !o.OK() {
 			return o
 		}
@@ -267,12 +267,12 @@ func (x *tx) checkRenewal(c, old *lifecycle.Certificate, right *SigningRight) Ou
 		return refuse(Denied, c.Requester, "the principal was revoked")
 	case right.Lacks&LacksPermission != 0:
 		return refuse(Denied, c.Requester, "the policy of %s does not name the principal among its callers", c.Issuer)
-	case right.Lacks&LacksRole != 0 && x.enforces(command.Format5):
+	case right.Lacks&LacksRole != 0 && x.Cluster().Format >= command.Format5:
 		return refuse(Denied, c.Requester, "renewal requires the signer role: chancery principal grant %s --role signer:%s", c.Requester, c.Issuer)
 	case right.Denial != "":
 		return refuse(Denied, c.Requester, "%s", right.Denial)
 	}
-	if why := whyFirstKeyCompromised(x.cold, old); why != "" && x.enforces(command.Format6) {
+	if why := whyFirstKeyCompromised(x.cold, old); why != "" && x.Cluster().Format >= command.Format6 {
 		return refuse(Denied, c.Requester, "%s", needsCredentials(old, why))
 	}
 	return Outcome{}

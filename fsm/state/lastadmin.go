@@ -59,7 +59,7 @@ const lastingToken = 7 * lifecycle.Day
 // the plan of a proposal or of break-glass.
 func (x *tx) checkAdminCanLogIn(before rows, body command.Body) Outcome {
 	// Lost withdrawals must be applied whatever they remove; see lastAdminWithLogin.
-	if body.Kind() == command.KindReapplyWithdrawals || !x.changedAdminLogins() || !x.enforces(command.Format7) {
+	if body.Kind() == command.KindReapplyWithdrawals || !x.changedAdminLogins() || x.Cluster().Format < command.Format7 {
 		return Outcome{}
 	}
 	sameProvider := func(now *lifecycle.IDP) bool { // nothing shows that the admin can get other tokens

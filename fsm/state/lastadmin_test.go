@@ -51,10 +51,10 @@ func TestAnAdminCanStillLogIn(t *testing.T) {
 					for _, body := range c.setup {
 						f.ok(body)
 					}
-					if o := state.DryRun(f.l.View(), f.l.Command(lockout)); o.Code != state.IllegalTransition || !strings.Contains(o.Detail, "chancery principal grant") {
-						t.Errorf("format %d: the leader answers %s with %q (%s)", format, lockout.Kind(), o.Code, o.Detail)
-					}
 					if format == command.Format7 { // earlier formats must apply an older leader's entry
+						if o := state.DryRun(f.l.View(), f.l.Command(lockout)); o.Code != state.IllegalTransition || !strings.Contains(o.Detail, "chancery principal grant") {
+							t.Errorf("format %d: the leader answers %s with %q (%s)", format, lockout.Kind(), o.Code, o.Detail)
+						}
 						f.no(state.IllegalTransition, lockout)
 						f.ok(withCertificate("dana", lifecycle.Admin, "*"))
 					}

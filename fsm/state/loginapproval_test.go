@@ -14,7 +14,7 @@ func TestAddingLoginsNeedsApproval(t *testing.T) {
 		return &command.SetProfile{Name: lifecycle.ProfileSSHLogin, Terms: lifecycle.ProfileTerms{Usage: []string{"ssh-login"}, Keys: []string{"P-256"},
 			DefaultValidity: lifecycle.Day, MaxValidity: lifecycle.Day, Names: []lifecycle.NameRule{{Requester: "*", Logins: logins}}}}
 	}
-	for format, want := range map[uint64]state.Code{command.Format4: state.FormatTooLow, command.Format5: state.ApprovalRequired} {
+	for format, want := range map[uint64]state.Code{command.Format4: state.OK, command.Format5: state.ApprovalRequired} {
 		f := newFixtureWithFormat(t, format)
 		f.ok(profile("deploy"))
 		f.ok(profile("deploy", "backup"))

@@ -143,7 +143,7 @@ func (r rows) PersonRevokedSince(p lifecycle.PersonID, a lifecycle.Admission) bo
 
 // PersonRevokedSince is rows.PersonRevokedSince for Apply, which matches only the exact name before format 7.
 func (x *tx) PersonRevokedSince(p lifecycle.PersonID, a lifecycle.Admission) bool {
-	if x.enforces(command.Format7) {
+	if x.Cluster().Format >= command.Format7 {
 		return x.rows.PersonRevokedSince(p, a)
 	}
 	return p != "" && x.revokedSince(p.Source(), a)

@@ -13,7 +13,7 @@ import (
 // of its issuer, or "" if the certificate's sources allow it.
 func (v *View) RenewalNeedsCredentials(c *lifecycle.Certificate, version uint64) (why string, err error) {
 	err = v.cold(func(cold Reader) error {
-		why = cmp.Or(v.nodeTx().whyKeyCannotRenew(c, version), whyFirstKeyCompromised(cold, c))
+		why = cmp.Or(v.tx().whyKeyCannotRenew(c, version), whyFirstKeyCompromised(cold, c))
 		return nil
 	})
 	return why, err
@@ -22,7 +22,7 @@ func (v *View) RenewalNeedsCredentials(c *lifecycle.Certificate, version uint64)
 // renewalDenial is the part of RightToSign for a caller whose only credential is the key of c. It
 // returns "" if that key is still enough.
 func (x *tx) renewalDenial(c *lifecycle.Certificate, version uint64) string {
-	if why := x.whyKeyCannotRenew(c, version); why != "" && x.enforces(command.Format6) {
+	if why := x.whyKeyCannotRenew(c, version); why != "" && x.Cluster().Format >= command.Format6 {
 		return needsCredentials(c, why)
 	}
 	if c.Account == "" { // always so before format 5
@@ -57,10 +57,10 @@ func (x *tx) whyKeyCannotRenew(c *lifecycle.Certificate, version uint64) string 
 // also come from the CA above it, such as an offline root.
 func (x *tx) sharedKeyLeaked(v *lifecycle.Version) bool {
 	compromise := x.compromiseInRows
-	if x.enforces(command.Format8) {
+	if x.Cluster().Format >= command.Format8 {
 		compromise = x.CACompromise
 	}
-	if ca := x.CACert(v.Key, v.Number, ""); ca != nil && compromise(ca) != nil && x.enforces(command.Format7) {
+	if ca := x.CACert(v.Key, v.Number, ""); ca != nil && compromise(ca) != nil && x.Cluster().Format >= command.Format7 {
 		return true
 	}
 	return v.Revocation != nil && v.Revocation.Reason.IsCompromise() || len(v.Shared.Exposed) > 0 ||

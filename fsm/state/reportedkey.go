@@ -110,7 +110,7 @@ func (r rows) reportedKeySet() keySet {
 // checkNewKeys refuses a compromised key in next, unless it is in old too.
 func (x *tx) checkNewKeys(subject string, old, next []publicKey) Outcome {
 	added := slices.DeleteFunc(slices.Clone(next), func(key publicKey) bool { return slices.Contains(old, key) })
-	if len(added) == 0 || !x.enforces(command.Format8) {
+	if len(added) == 0 || x.Cluster().Format < command.Format8 {
 		return Outcome{}
 	}
 	reported := rows{x.freeze()}.reportedKeySet()
@@ -129,7 +129,7 @@ func (x *tx) checkNewSPKI(subject string, spki []byte) Outcome {
 // checkTeamKeys keeps a team lead from registering a key of another principal or of an identity provider,
 // in any form. Registration needs only the public key, and the lead could then report it.
 func (x *tx) checkTeamKeys(old *lifecycle.Principal, next *command.PrincipalRecord) Outcome {
-	if !x.enforces(command.Format8) || !IsTeamLead(x.principal(x.head.Actor)) {
+	if x.Cluster().Format < command.Format8 || !IsTeamLead(x.principal(x.head.Actor)) {
 		return Outcome{}
 	}
 	v, taken := x.view(), keySet{}
@@ -216,7 +216,7 @@ func (v *View) UsesUnblockedBy(sources []lifecycle.Source) (uses []lifecycle.Sou
 
 // checkKeyNotBlocked refuses a signature by a blocked key of p.
 func (x *tx) checkKeyNotBlocked(p *lifecycle.Principal, key sshsig.Key) Outcome {
-	if x.enforces(command.Format8) && (rows{x.freeze()}).isBlocked(p, keyFromSSH(key)) {
+	if x.Cluster().Format >= command.Format8 && (rows{x.freeze()}).isBlocked(p, keyFromSSH(key)) {
 		return refuse(KeyCompromised, p.Name, "the key %s was reported as compromised: sign with another key of %s", key.Fingerprint(), p.Name)
 	}
 	return Outcome{}
@@ -224,7 +224,7 @@ func (x *tx) checkKeyNotBlocked(p *lifecycle.Principal, key sshsig.Key) Outcome 
 
 // withoutBlockedKeys returns p with only the keys that work, for the checks against a lockout.
 func (x *tx) withoutBlockedKeys(p *lifecycle.Principal) *lifecycle.Principal {
-	if !x.enforces(command.Format8) {
+	if x.Cluster().Format < command.Format8 {
 		return p
 	}
 	// A recovery retains the key that signed it only until its confirmation, so a blocked one never counts.
@@ -246,7 +246,7 @@ func (x *tx) withoutBlockedKeys(p *lifecycle.Principal) *lifecycle.Principal {
 
 // workingLogin is r.loginOf without blocked keys, and without the providers that have only such keys in r.
 func (x *tx) workingLogin(r rows, p *lifecycle.Principal, usable func(*lifecycle.IDP) bool) loginLevel {
-	enforced := x.enforces(command.Format8) && !x.recovering()
+	enforced := x.Cluster().Format >= command.Format8 && !x.recovering()
 	return r.loginOf(x.withoutBlockedKeys(p), x.clock, func(provider *lifecycle.IDP) bool {
 		blocked := enforced && r.hasOnlyBlockedKeys(provider)
 		return usable(provider) && !blocked

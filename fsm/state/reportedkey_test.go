@@ -125,9 +125,6 @@ func TestKeyRegisteredAgainInFormat7IsBlocked(t *testing.T) {
 	f.ok(approver("bystander", key))
 	source := f.reportCredential("dana")
 	for _, again := range []command.Body{replace(approver("dana", key)), approver("dana2", key)} {
-		if o, _ := state.Preview(f.l.View(), f.l.Command(again)); o.Code != state.KeyCompromised {
-			t.Errorf("the leader's dry run: %+v", o)
-		}
 		f.l.Must(t, again) // as an older leader proposes it
 	}
 	check := func(when string) {
@@ -220,8 +217,7 @@ func TestBlockedKeySignsRecoveryOnlyAsLastResort(t *testing.T) {
 	f, key := newFixtureWithFormat(t, command.Format7), ledgertest.PrincipalKey("ops")
 	f.ok(withCertificate("ops", lifecycle.Admin, "*"))
 	f.l.RequireSignatures(t)
-	recovery := func() *command.Command {
-		v := f.l.View()
+	recoveryOf := func(v *state.View) *command.Command {
 		begin := &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Base: v.Position().Index - 1, Gone: f.nodes[1:], Held: true}
 		begin.Statement = begin.StatementFor(v.Cluster().ID, f.nodes[0], "2026-01-02T12:00:00Z")
 		var err error
@@ -239,14 +235,22 @@ func TestBlockedKeySignsRecoveryOnlyAsLastResort(t *testing.T) {
 	}
 
 	f.l.Must(t, revokeSources("principal:ops"))
-	if o := state.DryRun(f.l.View(), recovery()); o.Code != state.KeyCompromised {
+	raised, err := state.NewTrial(f.l.View())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if o, err := raised.Do(f.l.Command(&command.RaiseFormat{Format: command.Format8})); err != nil || !o.OK() {
+		t.Fatal(o, err)
+	}
+	if o := raised.DryRun(recoveryOf(raised.View())); o.Code != state.KeyCompromised {
 		t.Errorf("while another admin has a key: %+v", o)
 	}
 	f.l.Must(t, revokeSources(lifecycle.FromPrincipal.Of(ledgertest.Admin)))
-	if o := state.DryRun(f.l.View(), recovery()); !o.OK() {
+	f.l.Must(t, &command.RaiseFormat{Format: command.Format8})
+	if o := state.DryRun(f.l.View(), recoveryOf(f.l.View())); !o.OK() {
 		t.Fatalf("without another key: %+v", o)
 	}
-	if o := f.propose(recovery()); !o.OK() {
+	if o := f.propose(recoveryOf(f.l.View())); !o.OK() {
 		t.Fatal(o.Detail)
 	}
 	for name, want := range map[string]bool{"ops": false, ledgertest.Admin: true} {

@@ -83,15 +83,7 @@ const (
 // RightToSign decides whether this state allows a signature. The signing node asks before
 // it uses the key and again before it releases the signature. Apply asks when it records a
 // signature or a certificate. It reads only hot rows, because fences wait for the release check.
-func (v *View) RightToSign(r SigningRequest) SigningRight { return v.nodeTx().rightToSign(&r) }
-
-// nodeTx returns a tx for a node's own decision, which enforces new restrictions before the format
-// is raised.
-func (v *View) nodeTx() *tx {
-	x := v.tx()
-	x.dryRun = true
-	return x
-}
+func (v *View) RightToSign(r SigningRequest) SigningRight { return v.tx().rightToSign(&r) }
 
 func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 	s := SigningRight{Key: x.Key(r.Key), Node: x.Node(r.Node)}
@@ -157,9 +149,9 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 	lacks(LacksState, !version)
 	lacks(LacksInstance, !instance || r.KID != "" && s.Instance.KID != r.KID)
 	lacks(LacksCertificate, r.Use == ForAnybody && s.Instance != nil && !s.Instance.Certified(x.clock))
-	if ca := x.chainOf(r, &s); ca != nil && x.enforces(command.Format7) {
+	if ca := x.chainOf(r, &s); ca != nil && x.Cluster().Format >= command.Format7 {
 		s.RevokedCA, s.otherRows = x.enforcedRevocation(ca), true
-		if s.RevokedCA == nil && (r.Use == ForCaller || r.Use == ForTestCertificate) && x.enforces(command.Format8) {
+		if s.RevokedCA == nil && (r.Use == ForCaller || r.Use == ForTestCertificate) && x.Cluster().Format >= command.Format8 {
 			s.RevokedCA = x.WithdrawnRoot(ca, x.clock)
 		}
 		lacks(LacksChain, s.RevokedCA != nil)

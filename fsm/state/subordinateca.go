@@ -48,7 +48,7 @@ func (x *tx) checkSubordinateRight(c *lifecycle.Certificate) Outcome {
 	if p == nil || !listed && !slices.ContainsFunc(p.Grants, isAdmin) || c.ByReplaced || token != nil && token.Account != nil {
 		return refuse(Denied, c.Requester, "a CA certificate requires the credentials of an admin of %s", c.Issuer)
 	}
-	if why := x.SubordinateCADenial(p, c.Issuer); why != "" && !listed && x.enforces(command.Format7) {
+	if why := x.SubordinateCADenial(p, c.Issuer); why != "" && !listed && x.Cluster().Format >= command.Format7 {
 		return refuse(Denied, c.Requester, "%s", why)
 	}
 	return Outcome{}

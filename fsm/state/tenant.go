@@ -10,9 +10,9 @@ import (
 // enforcesTenant reports whether the cluster's format requires a tenant at this issuer.
 func (x *tx) enforcesTenant(issuer string) bool {
 	if lifecycle.IsMultiTenantSinceFormat6(issuer) {
-		return x.enforces(command.Format6)
+		return x.Cluster().Format >= command.Format6
 	}
-	return x.enforces(command.Format5)
+	return x.Cluster().Format >= command.Format5
 }
 
 // checkTenants rejects new identities that lack a tenant. Stored ones may stay, so that they do

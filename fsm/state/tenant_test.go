@@ -40,7 +40,7 @@ func TestRuleRequiresTenant(t *testing.T) {
 		{"https://oidc.codefresh.io", []string{"account_id=1", "pipeline_id=2"}, []string{"scm_ref=main", "pipeline_name=shop/web"}},
 		{"https://localhost", []string{"ref=main"}, nil},
 	} {
-		for _, format := range []uint64{command.Format4, command.Format5} {
+		for _, format := range []uint64{command.Format6, command.MaxFormat} {
 			f := newFixtureWithFormat(t, format)
 			f.ok(fileProvider(tt.issuer, false))
 			for want, rules := range map[state.Code][]string{"": tt.accepted, state.Invalid: tt.refused} {

@@ -96,15 +96,6 @@ type tx struct {
 	dryRun bool // the result is discarded, so other nodes need not agree with it
 }
 
-// enforces reports whether a restriction that format introduced applies. Apply must wait for
-// the cluster to reach that format, or old and new nodes would diverge. A dry run need not, so
-// an upgraded leader rejects the command before proposing it.
-//
-// Use it only to reject. To write a new field or row, check the cluster's Format.
-func (x *tx) enforces(format uint64) bool {
-	return x.dryRun || x.Cluster().Format >= format
-}
-
 // put writes a row. It must be a new copy, because rows returned by get are shared.
 func put(x *tx, t Table, key string, row any) {
 	*rowTypes[t].revision(row) = x.index
