@@ -38,7 +38,7 @@ const (
 	signatureHeader = "Chancery-Node-Signature" // in base64
 )
 
-// ErrUnknownVerb is returned by Call if the node's release does not have the RPC.
+// ErrUnknownVerb is returned by Call if the node does not serve the RPC, such as during a migration.
 var ErrUnknownVerb = errors.New("the node does not support this request")
 
 // From is the calling node, as the TLS handshake has verified it.

@@ -100,7 +100,8 @@ func (m *Mux) handshake(raw net.Conn) (*Conn, error) {
 // expect.
 func (m *Mux) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if len(hello.SupportedProtos) == 1 {
-		if config, ok := m.server[hello.SupportedProtos[0]]; ok {
+		name := hello.SupportedProtos[0]
+		if config, ok := m.server[name]; ok && (name == currentName(name) || !m.upgradedOnly.Load()) {
 			return config, nil
 		}
 	}

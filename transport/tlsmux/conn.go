@@ -27,7 +27,7 @@ func (p PeerInfo) Expired(now time.Time) bool {
 }
 
 func peerOf(state tls.ConnectionState) PeerInfo {
-	p := PeerInfo{Protocol: state.NegotiatedProtocol}
+	p := PeerInfo{Protocol: currentName(state.NegotiatedProtocol)}
 	if len(state.PeerCertificates) > 0 {
 		leaf := state.PeerCertificates[0]
 		sum := sha256.Sum256(leaf.RawSubjectPublicKeyInfo)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 
@@ -19,12 +20,23 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // contains a name that does not lead to the node, Dial also tries the node's last IP address.
 func (m *Mux) Dial(ctx context.Context, address, proto string, want lifecycle.NodeID) (*Conn, error) {
 	c, err := dialWithFallback(ctx, m, address, want, func(ctx context.Context, target string) (*Conn, error) {
-		return m.dialMember(ctx, target, proto, want)
+		c, err := m.dialMember(ctx, target, proto, want)
+		// A server accepts only a client that offers a single name, so this takes a second handshake.
+		if previous, ok := previousNames[proto]; ok && isAlert(err) && !m.upgradedOnly.Load() {
+			return m.dialMember(ctx, target, previous, want)
+		}
+		return c, err
 	})
 	if err == nil {
 		m.recordIP(c)
 	}
 	return c, err
+}
+
+// isAlert reports whether the server has ended the handshake with a TLS alert.
+func isAlert(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error"
 }
 
 func (m *Mux) dialMember(ctx context.Context, address, proto string, want lifecycle.NodeID) (*Conn, error) {

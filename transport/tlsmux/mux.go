@@ -36,12 +36,26 @@ import (
 // Protocols, as named in ALPN. The number is part of the name, so that an incompatible
 // successor can share the port.
 const (
-	Raft = "chancery-raft/1" // Raft's messages, between members
-	Peer = "chancery-peer/1" // package peer: typed calls over HTTP/1.1, between members
+	Raft = "chancery-raft/2" // Raft's messages, between members
+	Peer = "chancery-peer/2" // package peer: typed calls over HTTP/1.1, between members
 	Join = "chancery-join/1" // HTTP/1.1 for a node that is not a member yet
 )
 
 var protocols = []string{Raft, Peer, Join}
+
+// previousNames are the names of the protocols in releases that cannot migrate a cluster. Only the
+// names differ.
+var previousNames = map[string]string{Raft: "chancery-raft/1", Peer: "chancery-peer/1"}
+
+// currentName returns the constant of this package for a name in ALPN.
+func currentName(name string) string {
+	for current, previous := range previousNames {
+		if name == previous {
+			return current
+		}
+	}
+	return name
+}
 
 // needsIdentity reports whether a protocol is for members only.
 func needsIdentity(proto string) bool { return proto != Join }
@@ -88,14 +102,15 @@ type Counters struct {
 
 // Mux serves the protocols of one TLS port.
 type Mux struct {
-	config      Config
-	certificate atomic.Pointer[tls.Certificate]
-	server      map[string]*tls.Config // by protocol, immutable
-	listeners   map[string]*listener   // by protocol, immutable
-	context     context.Context        // ends with Close, and with it all handshakes
-	cancel      context.CancelFunc
-	work        sync.WaitGroup
-	queue       *admission.Handshakes
+	config       Config
+	certificate  atomic.Pointer[tls.Certificate]
+	upgradedOnly atomic.Bool            // see RequireUpgradedPeers
+	server       map[string]*tls.Config // by name in ALPN, immutable
+	listeners    map[string]*listener   // by protocol, immutable
+	context      context.Context        // ends with Close, and with it all handshakes
+	cancel       context.CancelFunc
+	work         sync.WaitGroup
+	queue        *admission.Handshakes
 
 	accepted, busy, failed, notMember, overflow, evicted atomic.Uint64
 
@@ -135,8 +150,15 @@ func New(config Config) *Mux {
 		m.server[proto] = m.serverConfig(proto)
 		m.listeners[proto] = &listener{queue: make(chan *Conn, config.QueueLength), done: make(chan struct{})}
 	}
+	for _, name := range previousNames {
+		m.server[name] = m.serverConfig(name)
+	}
 	return m
 }
+
+// RequireUpgradedPeers sets whether new connections to and from nodes that know only the protocols'
+// previous names are refused.
+func (m *Mux) RequireUpgradedPeers(required bool) { m.upgradedOnly.Store(required) }
 
 func setDefault[T int | time.Duration](v *T, d T) {
 	if *v <= 0 {

@@ -323,7 +323,7 @@ func TestWrongServer(t *testing.T) {
 
 func TestProtocolMustBeNamedOnce(t *testing.T) {
 	c := start(t, Config{})
-	for i, protos := range [][]string{nil, {"h2"}, {"http/1.1"}, {Join, Raft}, {Join, "h2"}, {"chancery-raft/2"}} {
+	for i, protos := range [][]string{nil, {"h2"}, {"http/1.1"}, {Join, Raft}, {Join, "h2"}, {"chancery-raft/3"}} {
 		conn, err := tls.Dial("tcp", c.address, &tls.Config{NextProtos: protos, InsecureSkipVerify: true, Certificates: []tls.Certificate{*c.client.cert}})
 		if err == nil {
 			conn.Close()
