@@ -51,31 +51,9 @@ func (t *LeaderTasks) raiseFormat(ctx context.Context, v *state.View, known uint
 	return now.Add(lifecycle.Milliseconds(taskRetry.Milliseconds()))
 }
 
-const selfCertificationWarning = "in the new format, each node presents certificates from its own CA. " +
-	"Programs that do not discover nodes, such as curl, proxies and ACME clients, cannot verify a node whose CA is missing from their bundle. " +
-	"Give them the current bundle: chancery cluster ca --out ca.pem"
-
-const olderCLIWarning = "an older CLI cannot read snapshots or backups of the new format, so its snapshot save exits with 5. " +
-	"Each of its downloads postpones the automatic raise for eight days. " +
-	"Upgrade the CLI of jobs that save, inspect or compare snapshots, or that run chancery ceremony check, or chancery restore --check"
-
-const format7CLIWarning = "an older CLI cannot read snapshots or backups of the new format. " +
+// raiseWarning is what operators must do before the format rises.
+const raiseWarning = "an older CLI cannot read snapshots or backups of the new format. " +
 	"Upgrade the CLI of jobs that inspect or compare snapshots, or that run chancery ceremony check, or chancery restore --check"
-
-// formatWarning returns what operators must do before the format rises to next, or "".
-func (s *Service) formatWarning(v *state.View, next uint64) string {
-	var warnings []string
-	current := v.Cluster().Format
-	if current < command.Format7 && next >= command.Format7 {
-		warnings = append(warnings, olderCLIWarning)
-	} else if next > current && next >= command.Format8 {
-		warnings = append(warnings, format7CLIWarning)
-	}
-	if current < command.Format6 && next >= command.Format6 && len(v.NodeCAs(s.Now())) > 1 {
-		warnings = append(warnings, selfCertificationWarning)
-	}
-	return strings.Join(warnings, ". Also, ")
-}
 
 // olderNodes returns the names of the members that do not report this program's newest format.
 func olderNodes(v *state.View) []string {
@@ -103,7 +81,7 @@ func (s *Service) NextFormatRaise(v *state.View) (FormatRaise, error) {
 		return FormatRaise{}, nil
 	}
 	if known <= current {
-		return FormatRaise{WaitsFor: olderNodes(v), Warning: s.formatWarning(v, command.MaxFormat)}, nil
+		return FormatRaise{WaitsFor: olderNodes(v), Warning: raiseWarning}, nil
 	}
 	s.upgradeMu.Lock()
 	defer s.upgradeMu.Unlock()
@@ -114,7 +92,7 @@ func (s *Service) NextFormatRaise(v *state.View) (FormatRaise, error) {
 			return FormatRaise{}, fmt.Errorf("find the last upgrade of a node: %w", err)
 		}
 		if done || s.upgrade.next == from {
-			return FormatRaise{At: max(now, s.upgrade.last.Add(upgradeWait)), Warning: s.formatWarning(v, known)}, nil
+			return FormatRaise{At: max(now, s.upgrade.last.Add(upgradeWait)), Warning: raiseWarning}, nil
 		}
 	}
 }
@@ -125,9 +103,7 @@ func (s *Service) RaiseFormat(ctx context.Context, req Request) (Result, error) 
 	r, err := s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c, known := v.Cluster(), FormatKnown(v)
 		if known > c.Format {
-			if warning := s.formatWarning(v, known); warning != "" {
-				warnings = []string{warning}
-			}
+			warnings = []string{raiseWarning}
 			return &command.RaiseFormat{Format: known}, []command.RowRef{state.RefCluster(c)}, nil
 		}
 		older := olderNodes(v)

@@ -103,18 +103,6 @@ func TestNextFormatRaise(t *testing.T) {
 	}
 }
 
-func TestRaiseToFormat7WarnsAboutOlderCLIs(t *testing.T) {
-	f := buildWithFormat(t, command.Format6)
-	raise, err := f.service.NextFormatRaise(f.ledger.View())
-	if err != nil || !strings.Contains(raise.Warning, "snapshot save") {
-		t.Errorf("before the raise: got %+v, %v; want a warning about snapshot save", raise, err)
-	}
-	r, err := f.service.RaiseFormat(ctx, as("admin"))
-	if err != nil || len(r.Warnings) != 1 || r.Warnings[0] != raise.Warning {
-		t.Errorf("RaiseFormat: got warnings %q, %v; want %q", r.Warnings, err, raise.Warning)
-	}
-}
-
 func TestRaiseFromLastReleaseWarnsAboutOlderCLIs(t *testing.T) {
 	f := buildWithFormat(t, command.MaxFormat-1)
 	raise, err := f.service.NextFormatRaise(f.ledger.View())
@@ -136,17 +124,5 @@ func TestFormatWaitsADayAfterRemovalOfHoldingNode(t *testing.T) {
 			t.Fatalf("the format is %d, want %d", got, want)
 		}
 		f.ledger.Pass(t, 25*time.Hour)
-	}
-}
-
-func TestHardwareRecipientRequiresFormat8(t *testing.T) {
-	for format, allowed := range map[uint64]bool{command.Format7: false, command.Format8: true} {
-		_, err := buildWithFormat(t, format).service.SetSettings(ctx, as("admin"), 0, func(s lifecycle.Settings) (lifecycle.Settings, error) {
-			s.Backup = &lifecycle.Backup{Recipients: []string{"age1tag1qwe0kafsjrar4txm6heqnhpfuggzr0gvznz7fvygxrlq90u5mq2pysxtw6h"}}
-			return s, nil
-		})
-		if (err == nil) != allowed {
-			t.Errorf("format %d: error = %v", format, err)
-		}
 	}
 }

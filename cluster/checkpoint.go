@@ -15,7 +15,7 @@ import (
 // keepCheckpoints compares the states of the voters. The leader marks an index, collects
 // the voters' digests at that index, and records the digest that a majority including
 // itself has. A node with another digest stops when it applies the record. A leader in the
-// minority stops itself. From format 5 on, the record carries those voters' signatures.
+// minority stops itself. The record carries those voters' signatures.
 func (n *Node) keepCheckpoints(ctx context.Context) {
 	for {
 		every := lifecycle.DefaultSettings().CheckpointEvery
@@ -87,7 +87,7 @@ func (n *Node) compare(ctx context.Context, mark state.Mark) (done bool) {
 	record := checkpointAt(mark)
 	record.Voters = agree
 	var signatures [][]byte
-	if c := n.View().Cluster(); 2*len(agree) > len(voters) && c.Format >= command.Format5 && n.Key != nil {
+	if c := n.View().Cluster(); 2*len(agree) > len(voters) && n.Key != nil {
 		signatures = n.signCheckpoint(ctx, c, record)
 	}
 	if 2*len(record.Voters) <= len(voters) {

@@ -10,8 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chancery-project/chancery/cluster/internal/syncmeter"
-	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // The directories whose syncs a node measures. They may be on different volumes.
@@ -37,12 +35,6 @@ func (r DiskReport) Sync() time.Duration { return time.Duration(r.SyncUS) * time
 
 // HandingOver reports whether a slow leader is transferring leadership.
 func (r DiskReport) HandingOver() bool { return r.WhyLeading == leadsHandingOver }
-
-// reportsDisks reports whether nodes send a DiskReport. Older releases reject the field.
-func reportsDisks(v *state.View) bool {
-	c := v.Cluster()
-	return c != nil && c.Format >= command.Format9
-}
 
 // diskMeters measure a node's syncs.
 type diskMeters struct {

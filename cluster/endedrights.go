@@ -66,10 +66,10 @@ func (n *Node) handleEndedRights(v *state.View) {
 	}
 }
 
-// setWriteAhead lets the log store use its write-ahead file once no older binary can start with
-// this data directory.
+// setWriteAhead lets the log store use its write-ahead file after a migration. Before, the node
+// may be downgraded to a release that does not read that file.
 func (n *Node) setWriteAhead(c *lifecycle.Cluster) {
-	n.logs.WriteAhead(!n.SyncBolt && c != nil && c.Format >= command.Format4)
+	n.logs.WriteAhead(!n.SyncBolt && c != nil && c.Format >= command.MinServedFormat)
 }
 
 // waitForReleases waits until all release checks use the newest state, and returns the index

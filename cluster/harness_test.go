@@ -145,6 +145,9 @@ func (l *lab) newMember() *member {
 	defer l.mu.Unlock()
 	name := fmt.Sprint("n", len(l.members))
 	m := &member{lab: l, id: lifecycle.NodeID(ledgertest.KeyHash(key)), key: key, name: name, root: filepath.Join(l.root, name)}
+	if l.format < command.MinServedFormat {
+		m.minFormat = l.format
+	}
 	l.members = append(l.members, m)
 	return m
 }

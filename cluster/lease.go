@@ -105,6 +105,9 @@ func (n *Node) whyNoOwnLease() string {
 	if err := n.fsm.Err(); err != nil {
 		return err.Error()
 	}
+	if err := n.checkFormat(n.View()); err != nil {
+		return err.Error()
+	}
 	select {
 	case <-n.fsm.Verified():
 	default:

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -140,18 +139,17 @@ func TestRelaySharesRequests(t *testing.T) {
 	})
 }
 
-// TestLeaderForwardsNoUnexpectedFields: released followers would reject the response, and get no lease.
-func TestLeaderForwardsNoUnexpectedFields(t *testing.T) {
+// TestLeaderForwardsNoLinks: links do not travel on the read path.
+func TestLeaderForwardsNoLinks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		l, leader := newDiskLab(t, 3, command.Format8)
+		l, leader := newDiskLab(t, 3)
 		liar := l.others(leader)[0]
 		liar.editReport.Store(new(func(r *Report) {
-			r.Disk.SyncUS, r.Network = 1, &NetworkReport{}
-			r.KeyStore.SignUS, r.KeyStore.Slow, r.KeyStore.Failing = 1, true, true
+			r.Network = &NetworkReport{}
 		}))
 		time.Sleep(3 * l.refresh)
 		r := reportOf(l.others(leader)[1].node.Load().Status(), liar)
-		if r.Node != liar.id || r.Disk != (DiskReport{}) || r.Network != nil || r.KeyStore.SignUS != 0 || r.KeyStore.Slow || r.KeyStore.Failing {
+		if r.Node != liar.id || r.Network != nil {
 			t.Errorf("the leader forwarded %+v", r)
 		}
 	})
@@ -171,25 +169,6 @@ func TestPeerThatAcceptsNoConnections(t *testing.T) {
 		time.Sleep(14 * time.Second)
 		if k := leader.linkTo(deaf); !k.Confirmed || !k.Incoming {
 			t.Errorf("got %+v, want a link that is down while the peer calls", k)
-		}
-	})
-}
-
-func TestLinksStayLocalBeforeFormat9(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		l := newLab(t)
-		l.format = command.Format8
-		l.grow(3)
-		leader := l.leader()
-		far, bridge := l.others(leader)[0], l.others(leader)[1]
-		l.network.split([]*member{leader}, []*member{far})
-		time.Sleep(8 * time.Second)
-		s := far.node.Load().Survey(t.Context())
-		if len(s.Relayed) > 0 || reportOf(s, bridge).Network != nil {
-			t.Errorf("relayed %v, and got the links %+v", s.Relayed, reportOf(s, bridge).Network)
-		}
-		if k := far.linkTo(leader); k.State != LinkTimeout {
-			t.Errorf("its own link: %+v", k)
 		}
 	})
 }

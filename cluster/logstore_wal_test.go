@@ -15,8 +15,6 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
-
-	"github.com/chancery-project/chancery/fsm/command"
 )
 
 func openAhead(t testing.TB, path string) (*LogStore, *stopped) {
@@ -449,37 +447,37 @@ func testCopiedInTime(t *testing.T) {
 	}
 }
 
-// TestWriteAheadFromFormat4: before, an older binary may have to start with the log; and the
+// TestWriteAheadAfterMigration: before, an older binary may have to start with the log; and the
 // setting of a node keeps it as it was.
-func TestWriteAheadFromFormat4(t *testing.T) { simulate(t, testWriteAheadFromFormat4) }
+func TestWriteAheadAfterMigration(t *testing.T) { simulate(t, testWriteAheadAfterMigration) }
 
-func testWriteAheadFromFormat4(t *testing.T) {
-	l := newLab(t)
-	l.format = command.Format4 - 1
-	l.grow(3)
+func testWriteAheadAfterMigration(t *testing.T) {
+	l := newOldCluster(t)
 	uses := func(m *member) bool {
 		_, err := os.Stat(filepath.Join(m.root, "raft", "log.wal"))
 		return err == nil
 	}
-	token, _ := l.write()
-	l.awaitRow(token, l.all()...)
+	plain, first := l.all()[0], l.all()[1]
 	for _, m := range l.all() {
-		if uses(m) {
-			t.Errorf("%s uses a write-ahead file in format %d", m.name, l.format)
-		}
+		m.stop()
+		m.minFormat = 0
 	}
-	plain := l.others(l.leader())[0]
-	plain.stop()
+	first.start()
+	time.Sleep(5 * l.timeout)
+	if uses(first) {
+		t.Errorf("%s uses a write-ahead file in format %d", first.name, l.format)
+	}
 	plain.syncBolt = true
-	plain.start()
-	l.must(&command.RaiseFormat{Format: command.Format4})
+	for _, m := range l.others(first) {
+		m.start()
+	}
 	for _, m := range l.others(plain) {
 		l.eventually(m.name+" uses a write-ahead file", func() bool {
 			l.write()
 			return uses(m)
 		})
 	}
-	token, _ = l.write()
+	token, _ := l.write()
 	l.awaitRow(token, l.all()...)
 	if uses(plain) {
 		t.Error("the node that is set to do without a write-ahead file has one")

@@ -20,6 +20,9 @@ import (
 
 // member is a node with the data directory it lives in.
 type member struct {
+	minFormat             uint64 // of an older release; 0 = this one
+	requiresUpgradedPeers atomic.Bool
+
 	lab  *lab
 	id   lifecycle.NodeID
 	key  crypto.Signer
@@ -90,6 +93,7 @@ func (m *member) tryStart() error {
 		Elapsed: m.elapsed, Wall: m.wall, Fatal: m.fatal, Hint: m.heard, RaftTimeout: l.timeout, CommitTimeout: l.commit, RefreshEvery: l.refresh,
 		Clock: m.clock, WaitForReleases: m.waitForReleases, Hold: func() string { return text(&m.hold) },
 		Guard: m.guard, WithoutGuard: m.withoutGuard, SyncBolt: m.syncBolt, AcceptLeader: m.acceptLeader,
+		minFormat: m.minFormat, RequireUpgradedPeers: m.requiresUpgradedPeers.Store,
 		maxAppendEntries: l.maxAppendEntries, wrapLogStore: func(s raft.LogStore) raft.LogStore { return delayedLog{fillableLog{s, &m.diskFull}, &m.delays} },
 		wrapStableStore: func(s raft.StableStore) raft.StableStore { return delayedStable{s, &m.delays} },
 		syncProbe:       m.delays.probe, Report: m.falsifyReport,

@@ -46,8 +46,7 @@ type ConfirmResp struct {
 	Node   lifecycle.NodeID `json:"node"`
 	Server string           `json:"server"` // <node id>.<incarnation>
 	Report Report           `json:"report"`
-	// Quiet is how long this voter has confirmed no earlier term, see lease.Voter; from Format 4
-	// on, because older nodes refuse unknown fields. 0 = unknown.
+	// Quiet is how long this voter has confirmed no earlier term, see lease.Voter. 0 = unknown.
 	Quiet time.Duration `json:"quiet_ns,omitempty"`
 
 	Mark  MarkSignature  `json:"mark,omitzero"`  // only in response to SignMark
@@ -66,7 +65,7 @@ type ReadIndexReq struct {
 	Lease   *lease.Request `json:"lease,omitempty"`
 
 	// TransferTo is set by a node that cannot verify that the receiver is eligible to lead, and
-	// names a voter that it can follow. The response is empty. Older releases reject the request.
+	// names a voter that it can follow. The response is empty.
 	TransferTo lifecycle.NodeID `json:"transfer_to,omitempty"`
 }
 
@@ -165,7 +164,7 @@ type KeyStoreReport struct {
 	Orphans int    `json:"orphans"`
 	Missing int    `json:"missing"`
 
-	Offers []lifecycle.Offer `json:"offers,omitempty"` // from Format 4 on, because older nodes refuse unknown fields
+	Offers []lifecycle.Offer `json:"offers,omitempty"`
 
 	// From Format 9 on.
 	SignUS  int64 `json:"sign_us,omitempty"` // microseconds of a recent signature; 0 = unknown
@@ -190,9 +189,7 @@ func (n *Node) report() Report {
 	default:
 	}
 	r.Lease, r.RejectedSnapshot = n.leaseReport(v.Position().Index), n.rejectedSnapshot()
-	if reportsDisks(v) {
-		r.Disk = n.Disk()
-	}
+	r.Disk = n.Disk()
 	n.Report(&r)
 	return r
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/lease"
 	"github.com/chancery-project/chancery/fsm"
 	"github.com/chancery-project/chancery/fsm/archive"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/snapshot"
@@ -46,6 +47,10 @@ type Config struct {
 	Report  func(*Report)                 // adds what only the process knows about itself; may be nil
 	Hint    func(lifecycle.NodeID) string // address of a node according to gossip, "" = unknown; may be nil
 	Fatal   func(reason error)            // ends the process; nil = log and exit
+
+	// RequireUpgradedPeers is called with true before a migrating node has any connection, and with
+	// false after the migration. In between, Streams and Peers must refuse earlier releases.
+	RequireUpgradedPeers func(bool)
 
 	SyncBolt bool // sync each entry in the bbolt file of the log, without a write-ahead file
 
@@ -74,6 +79,7 @@ type Config struct {
 	RefreshEvery  time.Duration // read-index exchange: 500 ms
 
 	// The simulation sets these.
+	minFormat        uint64                                      // command.MinServedFormat
 	maxAppendEntries int                                         // per Raft request: 256
 	wrapLogStore     func(raft.LogStore) raft.LogStore           // injects errors; may be nil
 	wrapSnapshots    func(raft.SnapshotStore) raft.SnapshotStore // injects delays; may be nil
@@ -123,6 +129,7 @@ type Node struct {
 	freshest    atomic.Pointer[readPoint]
 	synced      chan struct{} // closed when freshest is first set
 	syncedOnce  sync.Once
+	migrated    chan struct{}        // see Migrated
 	peersLeader atomic.Pointer[bool] // whether a peer reports a leader; nil until the peers were asked
 	holder      *lease.Holder
 	rates       *lease.RateCheck
@@ -166,7 +173,6 @@ type Node struct {
 var (
 	_ ledger.Ledger     = (*Node)(nil)
 	_ ledger.Membership = (*Node)(nil)
-	_ ledger.VoteSigner = (*Node)(nil)
 	_ ledger.Lease      = (*Node)(nil)
 )
 
@@ -183,6 +189,10 @@ func (c *Config) defaults() {
 	c.RaftTimeout = cmp.Or(c.RaftTimeout, defaultRaftTimeout)
 	c.CommitTimeout = cmp.Or(c.CommitTimeout, defaultCommitTimeout)
 	c.RefreshEvery = cmp.Or(c.RefreshEvery, defaultRefreshEvery)
+	c.minFormat = cmp.Or(c.minFormat, command.MinServedFormat)
+	if c.RequireUpgradedPeers == nil {
+		c.RequireUpgradedPeers = func(bool) {}
+	}
 	if c.Wall == nil {
 		c.Wall = time.Now
 	}
@@ -248,6 +258,7 @@ func Start(c Config) (*Node, error) {
 	n.running.Go(func() { n.confirm.run(ctx) })
 	n.running.Go(func() { n.releases.run(ctx) })
 	n.running.Go(func() { n.watchLeadership(ctx) })
+	n.running.Go(func() { n.migrate(ctx) })
 	n.running.Go(func() { n.keepFresh(ctx) })
 	n.running.Go(func() { n.keepWarm(ctx) })
 	n.running.Go(func() { n.lookForLeader(ctx) })
@@ -309,6 +320,9 @@ func (n *Node) open() (err error) {
 	n.rolledBack.Store(readRollback(n.Dir) != "")
 	truncated, err := n.replayCommitted(logs, machine)
 	if err != nil {
+		return err
+	}
+	if err := n.beginMigration(machine.View(), logs); err != nil {
 		return err
 	}
 	why, err := n.checkGuard(logs, machine, base.index)

@@ -26,6 +26,9 @@ func (n *Node) Propose(ctx context.Context, cmd *command.Command) (state.Outcome
 	if !lead.Ready || n.slowLeader.transferring.Load() {
 		return state.Outcome{}, ledger.ErrNotLeader
 	}
+	if err := n.checkFormat(n.View()); err != nil && cmd.Body.Kind() != command.KindMigrate {
+		return state.Outcome{}, err
+	}
 	if n.View().Node(n.ID).Distrusted() && n.checkEligible(n.serverID) != nil {
 		return state.Outcome{}, ledger.ErrNotLeader // the followers would reject the entry
 	}

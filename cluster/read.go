@@ -61,7 +61,10 @@ func (n *Node) tryRead(f ledger.Freshness, received *time.Duration) (ledger.Snap
 		f.MinEpoch, f.MinIndex = 0, 0
 	}
 	good, err := mayAnswer(s.Position(), p, f, *received, now)
-	s.Fresh = good && p.clockOff(now, n.Wall()).Abs() <= ledger.MaxClockOffset // see CheckClock
+	if err == nil {
+		err = n.checkFormat(s.View)
+	}
+	s.Fresh = err == nil && good && p.clockOff(now, n.Wall()).Abs() <= ledger.MaxClockOffset // see CheckClock
 	return s, err
 }
 

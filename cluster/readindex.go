@@ -12,7 +12,6 @@ import (
 
 	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/cluster/lease"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -142,12 +141,7 @@ func (n *Node) HandleReadIndex(ctx context.Context, from lifecycle.NodeID, req R
 // hear records a node's report. The time of transmission makes its clock reading slightly
 // wrong, by much less than the limits for which it is used.
 func (n *Node) hear(r Report) {
-	// The leader forwards the report to all nodes, and released ones reject a response with these fields.
-	r.Network = nil
-	if !reportsDisks(n.View()) {
-		r.Disk = DiskReport{}
-		r.KeyStore.SignUS, r.KeyStore.Slow, r.KeyStore.Failing = 0, false, false
-	}
+	r.Network = nil // the leader forwards the report to all nodes, and links do not travel on the read path
 	n.peers.hear(r, n.Elapsed())
 	n.noteRejection(r)
 }
@@ -254,7 +248,7 @@ func (n *Node) HandleConfirm(ctx context.Context, from lifecycle.NodeID, req Con
 	}
 	resp := ConfirmResp{Nonce: req.Nonce, Node: n.ID, Server: string(n.serverID), Report: n.report()}
 	if req.SignAsVoter != nil {
-		resp.Voter = n.signAsVoter(*req.SignAsVoter)
+		resp.Voter = n.signAsVoter()
 	}
 	if req.SignMark != nil {
 		resp.Mark = n.signMark(*req.SignMark)
@@ -269,11 +263,7 @@ func (n *Node) HandleConfirm(ctx context.Context, from lifecycle.NodeID, req Con
 		}
 		return resp, nil
 	}
-	term, quiet := n.confirmTerm()
-	resp.Term = term
-	if c := n.View().Cluster(); c != nil && c.Format >= command.Format4 {
-		resp.Quiet = quiet
-	}
+	resp.Term, resp.Quiet = n.confirmTerm()
 	return resp, nil
 }
 
@@ -299,6 +289,7 @@ func (n *Node) keepFresh(ctx context.Context) {
 				n.stopIfRemoved(ctx)
 			}
 		}
+		n.stopIfLeadingOldCluster()
 		n.tendClock()
 		n.resignIfQuarantined()
 		n.watchDisks()

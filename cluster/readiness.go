@@ -17,6 +17,9 @@ func (n *Node) CheckCaughtUp() error {
 	if n.Conflict() != nil {
 		return errConflict
 	}
+	if err := n.checkFormat(n.View()); err != nil {
+		return err
+	}
 	age, confirmed := n.freshest.Load().age(n.Elapsed())
 	applied, target := n.fsm.Position().Index, n.leaderIndex.Load()
 	hasLeader := n.Leadership().Leader != ""
@@ -52,6 +55,9 @@ func (n *Node) Synced() <-chan struct{} { return n.synced }
 // since the node started. It gives up after a few minutes, because a compromised peer could report a
 // leader forever.
 func (n *Node) CheckSynced() error {
+	if err := n.checkFormat(n.View()); err != nil {
+		return err
+	}
 	if n.Elapsed()-n.startedAt > syncTimeout {
 		return nil
 	}

@@ -158,10 +158,7 @@ func (s *Survivor) Close() error {
 
 // Head returns the header of the commands with which the new epoch begins.
 func (s *Survivor) Head(actor string, now time.Time) command.Header {
-	// The cluster's clock moves by a day at most with each entry. The node moves it further
-	// when it leads.
-	at := min(lifecycle.Instant(now.UnixMilli()), s.View.Clock().Add(state.MaxClockStep))
-	return command.Header{At: at, Actor: actor, Node: s.ID}
+	return command.Header{At: acceptedTime(s.View, now), Actor: actor, Node: s.ID}
 }
 
 // Try begins the new epoch in memory only, to find out which commands it accepts then. The trial
@@ -194,14 +191,9 @@ func tryBegin(t *state.Trial, head command.Header, body *command.BeginEpoch) err
 
 // Begin writes the entries with which the new epoch begins. After an error or a crash, the
 // next start of the node, or the next recovery, finds either all of them or none. more are
-// commands that the new epoch applies first.
-func (s *Survivor) Begin(head command.Header, body *command.BeginEpoch, more ...command.Body) error {
-	return s.BeginSigned(nil, head, body, more...)
-}
-
-// BeginSigned is like Begin, and signs those of more that require a caller's signature with key,
-// which must belong to head.Actor.
-func (s *Survivor) BeginSigned(key crypto.Signer, head command.Header, body *command.BeginEpoch, more ...command.Body) error {
+// commands that the new epoch applies first. Those that require a caller's signature are signed
+// with key, which must belong to head.Actor.
+func (s *Survivor) Begin(key crypto.Signer, head command.Header, body *command.BeginEpoch, more ...command.Body) error {
 	entries, err := s.signedEntries(key, head, body, more)
 	if err != nil {
 		return err
@@ -229,7 +221,7 @@ func (s *Survivor) BeginSigned(key crypto.Signer, head command.Header, body *com
 	return s.Dir.FinishRecovery(body.Incarnation)
 }
 
-// CheckSigned returns the error with which BeginSigned would reject its arguments. It writes nothing.
+// CheckSigned returns the error with which Begin would reject its arguments. It writes nothing.
 func (s *Survivor) CheckSigned(key crypto.Signer, head command.Header, body *command.BeginEpoch, more ...command.Body) error {
 	_, err := s.signedEntries(key, head, body, more)
 	return err

@@ -41,7 +41,7 @@ func (m *member) beginEpoch(begin *command.BeginEpoch, key crypto.Signer) {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(s.Begin(m.head(), begin), s.Close(), m.dir.Close()); err != nil {
+	if err := errors.Join(s.Begin(nil, m.head(), begin), s.Close(), m.dir.Close()); err != nil {
 		t.Fatal(err)
 	}
 	m.dir = nil

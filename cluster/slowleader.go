@@ -46,7 +46,6 @@ const (
 	leadsTolerably    = "it only hands over once a sync takes 500ms"
 	leadsRecovering   = "its latest sync was fast"
 	leadsUnmeasured   = "it is still measuring the other voters"
-	leadsUnreported   = "the other voters do not report their audit volumes until the upgrade is complete"
 	leadsNoMajority   = "too few voters are running and fast enough to elect another leader"
 	leadsNoSuccessor  = "no faster voter is ready to lead"
 	leadsAfterAttempt = "it has handed over, or tried to, a short time ago"
@@ -72,9 +71,6 @@ type slowLeader struct {
 // its own, because an idle one would not notice that it is slow too.
 func (n *Node) watchDisks() {
 	lead := n.Leadership()
-	if lead.Ready && !reportsDisks(n.View()) {
-		n.timePreferredVoters()
-	}
 	slow := lead.Self && n.Disk().Slow
 	if p := n.freshest.Load(); p != nil && !lead.Self {
 		slow = slices.ContainsFunc(p.reports, func(r Report) bool { return r.Node == lead.Leader && r.Disk.Slow })
@@ -127,8 +123,6 @@ func (n *Node) fasterVoter(ctx context.Context) (next *lifecycle.Node, why strin
 		return nil, leadsTolerably
 	case !own.Suspect: // if all disks have just recovered, the followers' timings show it before the median does
 		return nil, leadsRecovering
-	case auditOnly && !reportsDisks(v): // they may all be slow, and their timings would not show it
-		return nil, leadsUnreported
 	case auditOnly && own.SlowFor < auditGrace:
 		return nil, leadsUnmeasured
 	case time.Now().Before(n.slowLeader.notBefore):
@@ -225,7 +219,7 @@ func (n *Node) fastVoters(own time.Duration, since time.Time) (fast map[lifecycl
 func (n *Node) reachesElectors(ctx context.Context, candidate lifecycle.NodeID, fast map[lifecycle.NodeID]time.Duration, spare int) bool {
 	ctx, cancel := context.WithTimeout(ctx, n.pace().round)
 	defer cancel()
-	r, err := n.probe(ctx, candidate, reportsDisks(n.View())) // links are reported from the same format on
+	r, err := n.probe(ctx, candidate, true)
 	if err != nil {
 		return false
 	}
@@ -283,40 +277,8 @@ func (n *Node) leaveTo(next *lifecycle.Node) {
 	s.notBefore = time.Now().Add(s.pause)
 }
 
-// timePreferredVoters times the voters of regions that leader_regions prefers to this leader's. Before
-// format 9, that is the only way to know whether their disks are slow.
-func (n *Node) timePreferredVoters() {
-	v := n.View()
-	c, self := v.Cluster(), v.Node(n.ID)
-	if c == nil || self == nil || len(c.Settings.LeaderRegions) == 0 {
-		return
-	}
-	for _, server := range n.voterServers() {
-		row := v.Node(nodeOf(server))
-		if row == nil || row.Status != lifecycle.Member || c.Settings.LeaderRank(row.Region) >= c.Settings.LeaderRank(self.Region) {
-			continue
-		}
-		_, heard := n.peers.recentReport(row.ID, n.Elapsed(), n.Wall())
-		if _, timed := n.transport.appends.worstSince(server, time.Now().Add(-barrierEvery)); heard && !timed {
-			n.timeFollowers()
-		}
-	}
-}
-
 // slowVoterKept is how long another node counts as slow after the last sign of that.
 const slowVoterKept = time.Minute
 
-// hasSlowDisk reports whether another node has recently reported a slow disk. Before format 9, it
-// reports whether the node has recently been slow to store this leader's entries.
-func (n *Node) hasSlowDisk(id lifecycle.NodeID) bool {
-	v := n.View()
-	if reportsDisks(v) {
-		return n.peers.reportedSlow(id, n.Elapsed())
-	}
-	row := v.Node(id)
-	if row == nil {
-		return false
-	}
-	timing, _ := n.transport.appends.worstSince(raft.ServerID(row.ServerID()), time.Now().Add(-slowVoterKept))
-	return timing.took-n.RoundTrips()[id] >= syncmeter.SlowAt
-}
+// hasSlowDisk reports whether another node has recently reported a slow disk.
+func (n *Node) hasSlowDisk(id lifecycle.NodeID) bool { return n.peers.reportedSlow(id, n.Elapsed()) }

@@ -114,9 +114,9 @@ func (m *member) takeHandOvers() []time.Time {
 }
 
 // newDiskLab returns a cluster with the intervals of a real one, and its leader.
-func newDiskLab(t *testing.T, voters int, format uint64) (*lab, *member) {
+func newDiskLab(t *testing.T, voters int) (*lab, *member) {
 	l := newLab(t)
-	l.refresh, l.commit, l.format = defaultRefreshEvery, 4*defaultCommitTimeout, format
+	l.refresh, l.commit = defaultRefreshEvery, 4*defaultCommitTimeout
 	l.grow(voters)
 	time.Sleep(timingsValid)
 	return l, l.leader()
@@ -158,20 +158,13 @@ func (l *lab) wantStay(leader *member, why string) {
 	}
 }
 
-func forFormats(t *testing.T, test func(t *testing.T, format uint64)) {
-	t.Parallel()
-	for _, format := range []uint64{command.Format8, command.Format9} {
-		t.Run(fmt.Sprint("format=", format), func(t *testing.T) { simulate(t, func(t *testing.T) { test(t, format) }) })
-	}
-}
-
 func TestSlowLeaderHandsOver(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []time.Duration{1500 * time.Millisecond, 4500 * time.Millisecond} {
 		for _, interval := range []time.Duration{300 * time.Millisecond, time.Hour} {
 			t.Run(fmt.Sprintf("sync=%s,write=%s", delay, interval), func(t *testing.T) {
-				forFormats(t, func(t *testing.T, format uint64) {
-					l, slow := newDiskLab(t, 3, format)
+				simulate(t, func(t *testing.T) {
+					l, slow := newDiskLab(t, 3)
 					slow.delays.set(delay, delay)
 					start := time.Now()
 					l.keepWriting(interval)
@@ -185,9 +178,6 @@ func TestSlowLeaderHandsOver(t *testing.T) {
 					if next.Leadership() != lead || l.handOvers("") != 1 {
 						t.Errorf("leadership is %+v after %d handovers, want %+v", next.Leadership(), l.handOvers(""), lead)
 					}
-					if got := next.Status(); format < command.Format9 && got.Reports[0].Disk != (DiskReport{}) {
-						t.Errorf("a report has fields that released nodes reject: %+v", got.Reports[0].Disk)
-					}
 				})
 			})
 		}
@@ -195,22 +185,18 @@ func TestSlowLeaderHandsOver(t *testing.T) {
 }
 
 func TestAllSlowNeverHandOver(t *testing.T) {
-	forFormats(t, func(t *testing.T, format uint64) {
-		l, leader := newDiskLab(t, 3, format)
+	simulate(t, func(t *testing.T) {
+		l, leader := newDiskLab(t, 3)
 		l.write() // the followers were fast a moment ago
 		for _, m := range l.all() {
 			m.delays.set(0, 700*time.Millisecond)
 		}
 		leader.syncAudit()
-		why := leadsNoSuccessor
-		if format < command.Format9 {
-			why = leadsUnreported
-		}
-		l.wantStay(leader, why)
+		l.wantStay(leader, leadsNoSuccessor)
 
 		for _, m := range l.all() {
 			m.delays.set(700*time.Millisecond, 0)
-			if m != leader && format >= command.Format9 {
+			if m != leader {
 				m.diskLie.Store(&DiskReport{SyncUS: 1})
 			}
 		}
@@ -222,7 +208,7 @@ func TestAllSlowNeverHandOver(t *testing.T) {
 // TestCommonRecoveryCausesNoHandOver: the leader's typical time falls later than the followers' timings.
 func TestCommonRecoveryCausesNoHandOver(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		l, leader := newDiskLab(t, 3, command.Format8)
+		l, leader := newDiskLab(t, 3)
 		for _, m := range l.all() {
 			m.delays.set(700*time.Millisecond, 0)
 		}
@@ -236,8 +222,8 @@ func TestCommonRecoveryCausesNoHandOver(t *testing.T) {
 }
 
 func TestHealthyIdleLeaderAppendsNoBarrier(t *testing.T) {
-	forFormats(t, func(t *testing.T, format uint64) {
-		l, leader := newDiskLab(t, 3, format)
+	simulate(t, func(t *testing.T) {
+		l, leader := newDiskLab(t, 3)
 		l.preferRegionOf(leader, l.others(leader)[0])
 		l.wantStay(leader, "")
 		timing := &leader.node.Load().slowLeader
@@ -251,7 +237,7 @@ func TestHealthyIdleLeaderAppendsNoBarrier(t *testing.T) {
 
 func TestReadyToLead(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		l, leader := newDiskLab(t, 3, command.Format9)
+		l, leader := newDiskLab(t, 3)
 		n, voter := leader.node.Load(), l.others(leader)[0]
 		server := voter.node.Load().serverID
 		var writes sync.WaitGroup
@@ -311,7 +297,7 @@ func TestReadyToLead(t *testing.T) {
 func TestFastVoters(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const ms = time.Millisecond
-		l, leader := newDiskLab(t, 3, command.Format9)
+		l, leader := newDiskLab(t, 3)
 		n, voter := leader.node.Load(), l.others(leader)[0]
 		server := voter.node.Load().serverID
 		entries := &raft.AppendEntriesRequest{Entries: []*raft.Log{{}}}
@@ -365,7 +351,7 @@ func TestSlowLeaderStaysIfItsVoteIsNeeded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
-				l, leader := newDiskLab(t, 3, command.Format8)
+				l, leader := newDiskLab(t, 3)
 				disable(l.others(leader)[0])
 				leader.delays.set(2*time.Second, 0)
 				l.keepWriting(3 * time.Second)
@@ -378,7 +364,7 @@ func TestSlowLeaderStaysIfItsVoteIsNeeded(t *testing.T) {
 // TestLyingFollowersCannotDeposeLeader: they respond at once, and claim either extreme.
 func TestLyingFollowersCannotDeposeLeader(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		l, leader := newDiskLab(t, 3, command.Format9)
+		l, leader := newDiskLab(t, 3)
 		l.others(leader)[0].diskLie.Store(&DiskReport{SyncUS: 1})
 		l.keepWriting(2 * time.Second)
 		leader.delays.set(400*time.Millisecond, 400*time.Millisecond)
@@ -391,7 +377,7 @@ func TestLyingFollowersCannotDeposeLeader(t *testing.T) {
 
 func TestOneStallCausesNoHandOver(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		l, leader := newDiskLab(t, 3, command.Format9)
+		l, leader := newDiskLab(t, 3)
 		leader.delays.set(4*time.Second, 0)
 		l.keepWriting(2 * time.Second)
 		time.Sleep(time.Second)
@@ -402,7 +388,7 @@ func TestOneStallCausesNoHandOver(t *testing.T) {
 
 func TestSlowAuditVolumeCausesHandOver(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		l, slow := newDiskLab(t, 3, command.Format9)
+		l, slow := newDiskLab(t, 3)
 		alsoSlow, fast := l.others(slow)[0], l.others(slow)[1]
 		l.preferRegionOf(alsoSlow)
 		slow.delays.set(0, 2*time.Second)
@@ -454,7 +440,7 @@ func TestSlowLeaderChoosesSuccessor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
-				l, slow := newDiskLab(t, 5, command.Format9)
+				l, slow := newDiskLab(t, 5)
 				first, second := l.others(slow)[0], l.others(slow)[2]
 				l.preferRegionOf(first, second)
 				spoil(l, first, l.others(slow, first))
@@ -474,7 +460,7 @@ func TestSlowLeaderChoosesSuccessor(t *testing.T) {
 // TestHandOversBackOff: whichever node leads becomes slow, which is the worst case for flapping.
 func TestHandOversBackOff(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		l, _ := newDiskLab(t, 3, command.Format9)
+		l, _ := newDiskLab(t, 3)
 		l.keepWriting(5 * time.Second)
 		for range 7 * 60 {
 			for _, m := range l.all() {
@@ -499,8 +485,8 @@ func TestHandOversBackOff(t *testing.T) {
 
 // TestLeaderKnowsSlowFollower covers what the preferred region depends on, in an idle cluster.
 func TestLeaderKnowsSlowFollower(t *testing.T) {
-	forFormats(t, func(t *testing.T, format uint64) {
-		l, leader := newDiskLab(t, 3, format)
+	simulate(t, func(t *testing.T) {
+		l, leader := newDiskLab(t, 3)
 		n, slow, fast := leader.node.Load(), l.others(leader)[0], l.others(leader)[1]
 		slow.delays.set(1500*time.Millisecond, 0)
 		l.preferRegionOf(slow)
@@ -529,7 +515,7 @@ func TestLeaderKnowsSlowFollower(t *testing.T) {
 
 func TestTransferPrefersFastVoter(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		l, leader := newDiskLab(t, 3, command.Format9)
+		l, leader := newDiskLab(t, 3)
 		slow := l.others(leader)[0]
 		transfer := func(from *member) *member {
 			time.Sleep(2 * time.Second)

@@ -55,7 +55,7 @@ func (n *Node) noteRejection(r Report) {
 // snapshotRequested reports whether a node needs a newer snapshot than this leader has, and is not
 // in backoff. It updates backoffs.
 func (n *Node) snapshotRequested(backoffs map[lifecycle.NodeID]snapshotBackoff) (requested bool) {
-	if c := n.View().Cluster(); !n.Leadership().Ready || c == nil || c.Format < command.Format5 {
+	if !n.Leadership().Ready || n.View().Cluster() == nil {
 		return false
 	}
 	now := n.Elapsed()

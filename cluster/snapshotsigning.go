@@ -131,7 +131,7 @@ func (s *signingFSM) applyThroughMark(logs []*raft.Log) []any {
 func (n *Node) runSnapshotJob(ctx context.Context, job *snapshotJob, v *state.View, pinned *fsm.Pinned, configuration *raft.Log) error {
 	release := sync.OnceFunc(pinned.Release)
 	defer release()
-	if v.Mark().Index != job.index || v.Cluster().Format < command.Format5 || n.Key == nil {
+	if v.Mark().Index != job.index || n.Key == nil {
 		return errors.New("the mark was rejected, or this node cannot sign it")
 	}
 	if err := errors.Join(ctx.Err(), n.checkSpace()); err != nil {

@@ -187,7 +187,7 @@ func testRebuiltNodeAfterRecovery(t *testing.T) {
 	begin := &command.BeginEpoch{Epoch: 2, Base: s.Last, Incarnation: disk.NewIncarnation(), Gone: []lifecycle.NodeID{voters[1].id, voters[2].id, newcomer.id}}
 	admin, err := s.Sign(begin, labAdminKey, time.Now())
 	if err == nil {
-		err = s.Begin(s.Head(admin, time.Now()), begin)
+		err = s.Begin(nil, s.Head(admin, time.Now()), begin)
 	}
 	if err := errors.Join(err, s.Close(), survivor.dir.Close()); err != nil {
 		t.Fatal(err)

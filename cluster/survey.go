@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/requesttime"
 )
@@ -129,11 +128,11 @@ func (n *Node) askMembers(ctx context.Context) map[lifecycle.NodeID]answer {
 		id lifecycle.NodeID
 		answer
 	}
-	members, network := n.otherMembers(), n.sharesLinks()
+	members := n.otherMembers()
 	results := make(chan result, len(members))
 	for _, m := range members {
 		go func() {
-			report, err := n.probe(ctx, m.ID, network)
+			report, err := n.probe(ctx, m.ID, true)
 			results <- result{m.ID, answer{report: report, at: n.Elapsed(), err: err}}
 		}()
 	}
@@ -148,12 +147,9 @@ func (n *Node) askMembers(ctx context.Context) map[lifecycle.NodeID]answer {
 			}
 		}
 	}
-	var relayed map[lifecycle.NodeID]answer
-	if network {
-		collect(time.After(n.relayAfter()))
-		relays, missing := n.chooseRelays(members, answers)
-		relayed = n.askRelays(ctx, relays, missing)
-	}
+	collect(time.After(n.relayAfter()))
+	relays, missing := n.chooseRelays(members, answers)
+	relayed := n.askRelays(ctx, relays, missing)
 	collect(nil)
 	for id, a := range relayed {
 		if err := answers[id].err; err != nil {
@@ -171,12 +167,6 @@ func (n *Node) otherMembers() (members []*lifecycle.Node) {
 		}
 	}
 	return members
-}
-
-// sharesLinks reports whether all nodes accept the fields of ConfirmReq that are about links.
-func (n *Node) sharesLinks() bool {
-	c := n.View().Cluster()
-	return c != nil && c.Format >= command.Format9
 }
 
 // askReport asks one node for its report, without its links.
@@ -197,7 +187,7 @@ func (n *Node) probe(ctx context.Context, id lifecycle.NodeID, network bool) (Re
 // share maxOpen with confirmations, which reach that limit whenever a busy leader has a far voter.
 func (n *Node) askPeer(ctx context.Context, id lifecycle.NodeID, req ConfirmReq) (ConfirmResp, error) {
 	req.Nonce, req.Leader = rand.Text(), n.ID
-	req.Leaderless = n.Leadership().Leader == "" && n.links.isServing() && n.sharesLinks()
+	req.Leaderless = n.Leadership().Leader == "" && n.links.isServing()
 	resp, err := n.Peers.Confirm(ctx, id, req)
 	if err != nil && ctx.Err() == nil { // the connection may belong to an earlier process
 		resp, err = n.Peers.Confirm(ctx, id, req)

@@ -15,12 +15,8 @@ import (
 // Under signed_changes=required, Apply demands the signatures of a majority of the voters for a
 // large step of the clock. A voter signs only what it has observed itself.
 
-// VoterSignatureReq requests a signed reading of a voter's clock. It requires format 5. A leader of
-// an older release sets Silent and Spare to request the move of a vote, which this node declines.
-type VoterSignatureReq struct {
-	Silent lifecycle.NodeID `json:"silent,omitempty"`
-	Spare  lifecycle.NodeID `json:"spare,omitempty"`
-}
+// VoterSignatureReq requests a signed reading of a voter's clock.
+type VoterSignatureReq struct{}
 
 // VoterSignature is the response to a VoterSignatureReq.
 type VoterSignature struct {
@@ -35,9 +31,9 @@ type signedReading struct {
 }
 
 // signAsVoter returns the zero value if this node does not agree.
-func (n *Node) signAsVoter(req VoterSignatureReq) VoterSignature {
+func (n *Node) signAsVoter() VoterSignature {
 	v := n.View()
-	if n.Key == nil || v.Cluster() == nil || req != (VoterSignatureReq{}) {
+	if n.Key == nil || v.Cluster() == nil {
 		return VoterSignature{}
 	}
 	reading := command.ClockReading{Node: n.ID, At: lifecycle.Instant(n.Wall().UnixMilli())}
@@ -49,11 +45,10 @@ func (n *Node) signAsVoter(req VoterSignatureReq) VoterSignature {
 }
 
 func (n *Node) requestVoterSignature(ctx context.Context, id lifecycle.NodeID) VoterSignature {
-	var req VoterSignatureReq
 	if id == n.ID {
-		return n.signAsVoter(req)
+		return n.signAsVoter()
 	}
-	resp, err := n.Peers.Confirm(ctx, id, ConfirmReq{Nonce: rand.Text(), Leader: n.ID, SignAsVoter: &req})
+	resp, err := n.Peers.Confirm(ctx, id, ConfirmReq{Nonce: rand.Text(), Leader: n.ID, SignAsVoter: new(VoterSignatureReq)})
 	if err != nil {
 		return VoterSignature{}
 	}
@@ -104,11 +99,4 @@ func (n *Node) advanceSignedClock(v *state.View, wall lifecycle.Instant) {
 		c.Readings, signatures = append(c.Readings, r.ClockReading), append(signatures, r.signature)
 	}
 	n.proposeSystem(c, signatures...)
-}
-
-// SignVoteMove always fails.
-//
-// Deprecated: Under signed_changes=required, only an admin changes the voters.
-func (n *Node) SignVoteMove(context.Context, *state.View, lifecycle.NodeID, lifecycle.NodeID) ([][]byte, error) {
-	return nil, errors.New("voters do not sign the move of a vote: run chancery node promote, then chancery node remove")
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -26,24 +25,6 @@ func testVotersSignClockReadings(t *testing.T) {
 	}
 }
 
-// A leader of an older release asks for these signatures, and format 5 would accept them.
-func TestVotersDoNotSignVoteMove(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		l := newCluster(t, 3)
-		leader := l.leader()
-		witness, silent, spare := l.others(leader)[0], l.others(leader)[1], l.join()
-		l.must(&command.SetNodeRoles{ID: spare.id, Vote: lifecycle.VoteSpare})
-		l.setSignedChanges(lifecycle.SignaturesRequired, l.all()...)
-		silent.stop()
-		time.Sleep(30 * time.Second)
-		witness.jump.Add(int64(ledger.MaxVoterSilence))
-		resp, err := witness.node.Load().HandleConfirm(t.Context(), leader.id, ConfirmReq{Leader: leader.id, SignAsVoter: &VoterSignatureReq{Silent: silent.id, Spare: spare.id}})
-		if err != nil || resp.Voter.Signature != nil {
-			t.Errorf("got %+v, %v; want no signature", resp.Voter, err)
-		}
-	})
-}
-
 func TestRecoverySignsItsEntries(t *testing.T) { simulate(t, testRecoverySignsItsEntries) }
 
 func testRecoverySignsItsEntries(t *testing.T) {
@@ -58,7 +39,7 @@ func testRecoverySignsItsEntries(t *testing.T) {
 	s := m.survivor()
 	begin := &command.BeginEpoch{Epoch: 2, Incarnation: disk.NewIncarnation(), Base: s.Last, Gone: gone}
 	head := s.Head("admin", time.Now())
-	if err := s.Begin(head, begin); err == nil {
+	if err := s.Begin(nil, head, begin); err == nil {
 		t.Fatal("an unsigned epoch began")
 	}
 	if _, err := s.Sign(begin, labAdminKey, time.Now()); err != nil {
@@ -66,7 +47,7 @@ func testRecoverySignsItsEntries(t *testing.T) {
 	}
 	profile := &command.SetProfile{Name: "web", Terms: lifecycle.ProfileTerms{Usage: []string{"digitalSignature"}, Keys: []string{"P-256"},
 		DefaultValidity: lifecycle.Day, MaxValidity: lifecycle.Day}}
-	err := s.BeginSigned(labAdminKey, head, begin, &command.RecordLostVersions{At: head.At}, profile)
+	err := s.Begin(labAdminKey, head, begin, &command.RecordLostVersions{At: head.At}, profile)
 	if err := errors.Join(err, s.Close(), m.dir.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -106,7 +106,7 @@ func (n *Node) checkLink(ctx context.Context, id lifecycle.NodeID) (trip time.Du
 		failures := n.links.failures(id)
 		within, cancel := context.WithTimeout(ctx, n.pace().round)
 		began := n.Elapsed()
-		_, err := n.probe(within, id, failures > 0 && n.sharesLinks()) // to tell a flap from a restart
+		_, err := n.probe(within, id, failures > 0) // to tell a flap from a restart
 		cancel()
 		if err == nil {
 			return n.Elapsed() - began, true

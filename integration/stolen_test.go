@@ -75,6 +75,17 @@ func callNode[Req any](th *stolenNode, to lifecycle.NodeID, verb string, req Req
 	return err
 }
 
+// bind sends one binding, and returns the reason for its refusal.
+func (th *stolenNode) bind(to lifecycle.NodeID, b bind) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	reasons, err := peer.Call[[]bind, []string](ctx, th.peers, to, "bind-instances", []bind{b})
+	if err == nil && reasons[0] != "" {
+		return errors.New(reasons[0])
+	}
+	return err
+}
+
 // refused wants a refusal that names the reason, not an accident on the way.
 func (th *stolenNode) refused(what string, err error, because string) {
 	th.t.Helper()
@@ -137,17 +148,15 @@ func (th *stolenNode) bindAndReport(to, victim lifecycle.NodeID) {
 		th.t.Fatal(err)
 	}
 	b := bind{Bind: command.BindInstance{Key: "ci", Version: 1, Node: victim, SPKI: spki, KID: strings.Repeat("A", 43), Driver: "soft"}}
-	th.refused("a binding for another node", callNode(th, to, "bind-instance", b), "may not do instance.bind")
+	th.refused("a binding for another node", th.bind(to, b), "may not do instance.bind")
 	b.Bind.Node, b.Proof.Signature = th.id, []byte("no signature")
-	th.refused("a binding without the private key", callNode(th, to, "bind-instance", b), "proof of possession")
+	th.refused("a binding without the private key", th.bind(to, b), "proof of possession")
 	th.refused("a report on another node's instance",
 		callNode(th, to, "report-condition", command.ReportCondition{Key: "ci", Version: 1, Node: victim, Condition: lifecycle.Lost}), "may not do instance.report")
 	th.refused("another node's evidence of erasure",
 		callNode(th, to, "confirm-erased", command.ConfirmErased{Key: "ci", Version: 1, Node: victim, Evidence: "gone"}), "may not do instance.erased")
 	th.refused("another node's new address",
 		callNode(th, to, "update-node", command.UpdateNode{ID: victim, Addrs: lifecycle.Addrs{Node: "127.0.0.1:1"}}), "may not do node.update")
-	th.refused("a certificate for another key",
-		callNode(th, to, "renew-certificate", map[string]any{"spki": spki, "hosts": []string{"127.0.0.1"}}), "its own certificate only")
 }
 
 // reads tries to vouch for others in the protocol of reads.

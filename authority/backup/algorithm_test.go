@@ -57,8 +57,8 @@ func TestRestoreReportsLostAlgorithm(t *testing.T) {
 			if len(plan.Manual) != min(1, len(tc.want)) || !strings.Contains(got, tc.want) {
 				t.Errorf("the plan reports %q, want %q", got, tc.want)
 			}
-			if k := v.Key("firmware"); k.Active != 1 || !k.Policy.Allows(lifecycle.InputDigest) || v.Cluster().Format != tc.format {
-				t.Errorf("the plan has changed the key or the format: %+v", k)
+			if k := v.Key("firmware"); k.Active != 1 || !k.Policy.Allows(lifecycle.InputDigest) {
+				t.Errorf("the plan has changed the key: %+v", k)
 			}
 			if unproven := planOn(t, &Evidence{Unproven: e.Proven}, backup); len(unproven.Manual) != len(plan.Manual) {
 				t.Errorf("with unproven evidence, the plan reports %+v", unproven.Manual)

@@ -94,7 +94,8 @@ func TestRestoreKeepsImportedKIDReserved(t *testing.T) {
 				t.Fatal(err)
 			}
 			head := command.Header{At: backup.Clock(), Actor: "restore", Node: node}
-			if plan, err := historyOf(t, backup, p.Ledger.View(), node).Plan(trial, head); err != nil || len(plan.Manual) > 0 != c.oldNode {
+			migrate(t, trial, head)
+			if plan, err := historyOf(t, backup, p.Ledger.View(), node).Plan(trial, head); err != nil || len(plan.Manual) > 0 {
 				t.Fatalf("plan %+v, %v", plan, err)
 			}
 			if c.oldNode {

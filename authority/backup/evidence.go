@@ -47,18 +47,9 @@ type Evidence struct {
 // Refused is a file that is not believed, and why.
 type Refused struct{ File, Why string }
 
-// ReadEvidence reads the withdrawals in a directory tree and verifies them against a state, such
+// AddDir reads the withdrawals in a directory tree and verifies them against a state, such
 // as that of an older backup. identity is as for Open, and not needed if the directory has no
-// such file. Of a backup, only the epoch is read.
-func ReadEvidence(dir string, identity io.Reader, v *state.View) (*Evidence, error) {
-	e := new(Evidence)
-	if err := e.AddDir(dir, identity, v); err != nil {
-		return nil, err
-	}
-	return e, nil
-}
-
-// AddDir is like ReadEvidence. It skips directories that e has already searched.
+// such file. Of a backup, only the epoch is read. It skips directories that e has already searched.
 func (e *Evidence) AddDir(dir string, identity io.Reader, v *state.View) error {
 	if v.Cluster() == nil {
 		return errors.New("read withdrawals: the state has no cluster")
@@ -173,8 +164,8 @@ func (e *Evidence) take(v *state.View, records []lifecycle.Withdrawal, file stri
 // that a forged copy cannot displace a real one.
 func (e *Evidence) sort() {
 	proven := map[string]int{}
-	e.Proven = unique(withRecords(e.Proven), proven, func(w Withdrawal) string { return w.Record.ID() })
-	e.Unproven = slices.DeleteFunc(withRecords(e.Unproven), func(w Withdrawal) bool {
+	e.Proven = unique(e.Proven, proven, func(w Withdrawal) string { return w.Record.ID() })
+	e.Unproven = slices.DeleteFunc(e.Unproven, func(w Withdrawal) bool {
 		_, found := proven[w.Record.ID()]
 		return found
 	})

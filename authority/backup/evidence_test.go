@@ -37,7 +37,8 @@ func (n *node) revokePrincipals(names ...string) {
 
 func (n *node) evidence(v *state.View) *Evidence {
 	n.t.Helper()
-	e, err := ReadEvidence(n.Dir, strings.NewReader(n.identity), v)
+	e := new(Evidence)
+	err := e.AddDir(n.Dir, strings.NewReader(n.identity), v)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -133,7 +134,8 @@ func TestEvidenceIsNotBelievedBlindly(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "withdrawals-1.age"), c.file, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		e, err := ReadEvidence(dir, strings.NewReader(n.identity), old)
+		e := new(Evidence)
+		err := e.AddDir(dir, strings.NewReader(n.identity), old)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue

@@ -1,8 +1,6 @@
 package backup
 
 import (
-	"slices"
-
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -53,27 +51,6 @@ func convertEvents(epoch uint64, leaves []*state.Leaf, certificates []Certificat
 		}
 	}
 	return records
-}
-
-// withRecords returns a copy of list in which withdrawals that a caller built from events have
-// records.
-func withRecords(list []Withdrawal) (out []Withdrawal) {
-	for len(list) > 0 {
-		w := list[0]
-		if w.Record != nil {
-			out, list = append(out, w), list[1:]
-			continue
-		}
-		var leaves []*state.Leaf
-		var certificates []Certificate
-		for ; len(list) > 0 && list[0].Record == nil && list[0].Epoch == w.Epoch && list[0].Index == w.Index; list = list[1:] {
-			leaves, certificates = append(leaves, list[0].Leaf), slices.Concat(certificates, list[0].Certificates)
-		}
-		for _, r := range convertEvents(w.Epoch, leaves, certificates) {
-			out = append(out, newWithdrawal(&r, w.File, w.By))
-		}
-	}
-	return out
 }
 
 // newWithdrawal wraps a record, and fills in the fields that describe it as an event.

@@ -46,7 +46,8 @@ func TestRestoreReleasedFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	backup, lost := releasedState(t, "state.age", identity), releasedState(t, "later.age", identity)
-	e, err := ReadEvidence(releasedDir, bytes.NewReader(identity), backup)
+	e := new(Evidence)
+	err = e.AddDir(releasedDir, bytes.NewReader(identity), backup)
 	if err != nil || len(e.Proven) != 7 || len(e.Refused) > 0 {
 		t.Fatalf("got %+v, %v; want 7 withdrawals", e, err)
 	}

@@ -10,8 +10,8 @@ import (
 // LostLifts returns the releases and resumptions whose hold or suspension still applies in v, the
 // state after the plan. Evidence never restores trust, so only an admin can repeat them.
 func (e *Evidence) LostLifts(v *state.View) (lost []Manual, err error) {
-	proven := withRecords(e.Proven)
-	all := slices.Concat(proven, withRecords(e.Unproven))
+	proven := e.Proven
+	all := slices.Concat(proven, e.Unproven)
 	withdrawals := map[string][]*lifecycle.Withdrawal{}
 	for _, w := range all {
 		if r := w.Record; !r.Kind.Lifts() {

@@ -276,6 +276,7 @@ func TestRestoreReportsSealsInTheBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	migrate(t, trial, restored.Command(begin).Header)
 	plan, err := e.Plan(trial, restored.Command(begin).Header)
 	if err != nil || len(plan.Manual) != 2 || plan.Manual[0].Record.Name != open || plan.Manual[1].Kind != state.EventNodeQuarantined {
 		t.Errorf("got %+v, %v; want the open seal and the quarantine", plan.Manual, err)

@@ -24,9 +24,8 @@ type Plan struct {
 	Compromised []string          // kids that were compromised and that the state does not have
 	CRLs        []command.LostCRL // numbers of imported CRLs
 
-	Withdrawn    int  // versions, certificates, principals and other subjects that lose trust again
-	Suspended    int  // versions and certificates that are suspended without proof
-	RaisesFormat bool // Commands raises the state to format 5, which can keep the original dates
+	Withdrawn int // versions, certificates, principals and other subjects that lose trust again
+	Suspended int // versions and certificates that are suspended without proof
 }
 
 // Manual is a withdrawal that the plan repeats only in part, or not at all.
@@ -37,7 +36,8 @@ type Manual struct {
 }
 
 // Plan returns the commands that reapply the evidence, and applies them to the trial. Unproven
-// evidence can only suspend a version or put a certificate on hold.
+// evidence can only suspend a version or put a certificate on hold. The trial must have at least
+// command.MinServedFormat.
 func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	p := &planner{trial: t, head: head, reported: map[string]bool{}}
 	proven, err := outstanding(t.View(), withoutCompromisedLifts(e.Proven), false)
@@ -49,15 +49,7 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 		return Plan{}, err
 	}
 	p.noteLost(proven, unproven)
-	if err := p.raiseFormat(); err != nil {
-		return Plan{}, fmt.Errorf("raise the state format: %w", err)
-	}
-	for _, format := range []uint64{command.Format6, command.Format7, command.Format8} {
-		if err := p.allowFormat(format, proven); err != nil {
-			return Plan{}, fmt.Errorf("raise the state format: %w", err)
-		}
-	}
-	if p.Withdrawn, err = p.reapply(p.reportUnsupported(proven)); err != nil {
+	if p.Withdrawn, err = p.reapply(proven); err != nil {
 		return Plan{}, err
 	}
 	p.Proven = len(p.Commands)
@@ -67,7 +59,7 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 			p.Reapplied = append(p.Reapplied, w)
 		}
 	}
-	holds, err := p.precautions(p.reportUnsupported(unproven))
+	holds, err := p.precautions(unproven)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -82,7 +74,7 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 // sameSigner is set, a node can lift only what it has reported itself.
 func outstanding(v *state.View, all []Withdrawal, sameSigner bool) (out []Withdrawal, err error) {
 	lifts, moved := map[string][]Withdrawal{}, map[string]bool{}
-	for _, w := range slices.Backward(withRecords(all)) {
+	for _, w := range slices.Backward(all) {
 		target := w.Record.Target()
 		if w.Record.Kind == lifecycle.AlgorithmChanged { // only a key's last algorithm matters
 			if moved[target] {
@@ -124,21 +116,6 @@ func (p *planner) do(body command.Body) (state.Outcome, error) {
 	return o, errors.Join(err, o.Err())
 }
 
-func (p *planner) raiseFormat() error {
-	v := p.trial.View()
-	if p.RaisesFormat = v.Cluster().Format < command.Format5; !p.RaisesFormat {
-		return nil
-	}
-	if n := v.Node(p.head.Node); n != nil && n.MaxFormat < command.Format5 { // its server last ran an older release
-		update := &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: command.MaxFormat, Version: n.Version, Driver: n.Driver, Region: n.Region}
-		if _, err := p.do(update); err != nil {
-			return err
-		}
-	}
-	_, err := p.do(&command.RaiseFormat{Format: command.Format5})
-	return err
-}
-
 // noteLost lists what the state does not have but must remember. The key pairs of a lost version
 // may still be in the key stores, so unproven evidence blocks the version too.
 func (p *planner) noteLost(proven, unproven []Withdrawal) {
@@ -163,62 +140,6 @@ func (p *planner) noteLost(proven, unproven []Withdrawal) {
 	}
 	slices.Sort(p.Compromised)
 	p.Compromised = slices.Compact(p.Compromised)
-}
-
-// reportUnsupported reports the withdrawals that the state's format cannot store, and returns the rest.
-func (p *planner) reportUnsupported(list []Withdrawal) (supported []Withdrawal) {
-	for _, w := range list {
-		if w.Record.HasImportedKID() && p.trial.View().Cluster().Format < command.Format6 {
-			w = p.withoutImportedKID(w)
-		}
-		switch v, need := p.trial.View(), effectiveFormat(p.storable(w.Record)); {
-		case need <= v.Cluster().Format:
-			supported = append(supported, w)
-		case w.Record.Kind != lifecycle.AlgorithmChanged:
-			p.report(w, fmt.Sprintf("it needs state format %d: run chancery cluster raise-format, then repeat the revocation with --compromised", need))
-		case v.LostAlgorithm(w.Record) != "":
-			p.report(w, v.LostAlgorithm(w.Record)+" (after chancery cluster raise-format)")
-		}
-	}
-	return supported
-}
-
-// withoutImportedKID returns w as a format before 6 can store it, and reports the kid that is lost.
-// The withdrawal itself must still take effect, because it may mark a key pair as compromised.
-func (p *planner) withoutImportedKID(w Withdrawal) Withdrawal {
-	r := *w.Record
-	r.PublicKeys = slices.Clone(r.PublicKeys)
-	for i, k := range r.PublicKeys {
-		if subject := "kid " + k.ImportedKID; k.ImportedKID != "" && !p.reported[subject] {
-			p.reported[subject] = true
-			p.Manual = append(p.Manual, Manual{Withdrawal: w, Next: "chancery cluster raise-format",
-				Why: fmt.Sprintf("reserving its kid %q needs state format %d: do not import another key with that kid", k.ImportedKID, command.Format6)})
-		}
-		r.PublicKeys[i].ImportedKID = ""
-	}
-	w.Record = &r
-	return w
-}
-
-// losesPurposes reports whether r limits an issuer's purposes, which the state's format cannot store.
-func (p *planner) losesPurposes(r *lifecycle.Withdrawal) bool {
-	return r.Remaining != nil && r.Remaining.Issuer != nil && len(r.Remaining.Issuer.ExtendedUsage) > 0 && p.trial.View().Cluster().Format < command.Format7
-}
-
-// storable returns r without any purposes that the state's format cannot store. The rest must still
-// take effect, because it may turn off ACME. review reports the purposes. It also omits subject
-// attributes that the format cannot store, which limit nothing.
-func (p *planner) storable(r *lifecycle.Withdrawal) *lifecycle.Withdrawal {
-	if r.Remaining == nil || r.Remaining.Issuer == nil || p.trial.View().Cluster().Format >= command.Format9 {
-		return r
-	}
-	stored, remaining, terms := *r, *r.Remaining, *r.Remaining.Issuer
-	terms.Subject = nil
-	if p.losesPurposes(r) {
-		terms.ExtendedUsage = nil
-	}
-	stored.Remaining, remaining.Issuer = &remaining, &terms
-	return &stored
 }
 
 // reapply adds the commands for a list, and returns how many subjects they affect.
@@ -252,7 +173,7 @@ const maxBatch = 128
 func (p *planner) nextBatch(list []Withdrawal) *command.ReapplyWithdrawals {
 	v, batch, size := p.trial.View(), new(command.ReapplyWithdrawals), 0
 	for i, w := range list[:min(len(list), maxBatch)] {
-		r := p.storable(w.Record)
+		r := w.Record
 		if size += len(command.Marshal(r)); i > 0 && size > command.MaxEntryBytes/2 {
 			break
 		}
@@ -269,7 +190,7 @@ func (p *planner) nextBatch(list []Withdrawal) *command.ReapplyWithdrawals {
 func (p *planner) precautions(unproven []Withdrawal) (holds []Withdrawal, err error) {
 	v := p.trial.View()
 	for _, w := range unproven {
-		r := p.storable(w.Record)
+		r := w.Record
 		hold := lifecycle.Withdrawal{Kind: r.Kind, Key: r.Key, At: min(cmp.Or(r.RevokedAt, r.At), p.head.At),
 			Comment: fmt.Sprintf("an unproven withdrawal in %+.80q", w.File)}
 		switch {
@@ -290,7 +211,7 @@ func (p *planner) precautions(unproven []Withdrawal) (holds []Withdrawal, err er
 			if !o.OK() {
 				return nil, fmt.Errorf("check %s: %w", r, o.Err())
 			}
-			if g := o.Groups[0]; g.Code == state.OK || g.NeedsReview() || p.changesIssuer(r) && p.losesPurposes(w.Record) || overridesBuiltin(r, g) || p.removalCommand(r) != "" {
+			if g := o.Groups[0]; g.Code == state.OK || g.NeedsReview() || overridesBuiltin(r, g) || p.removalCommand(r) != "" {
 				p.report(w, "no member that this state knows has signed it")
 			}
 		}

@@ -214,7 +214,9 @@ func TestPlanOfWhatIsRefused(t *testing.T) {
 		{Kind: "key.deactivated", Key: "next", Version: 2},                // it was active then
 	} {
 		l.Index = uint64(1000 + i)
-		e.Proven = append(e.Proven, Withdrawal{Leaf: &l, Epoch: 1})
+		for _, r := range convertEvents(1, []*state.Leaf{&l}, nil) {
+			e.Proven = append(e.Proven, newWithdrawal(&r, "", ""))
+		}
 	}
 	plan := planOn(t, e, n.ledger.View())
 	for _, body := range plan.Commands {

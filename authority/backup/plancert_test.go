@@ -24,6 +24,7 @@ func restoreOn(t *testing.T, e *Evidence, v *state.View) (Plan, *state.View) {
 		t.Fatal(err)
 	}
 	head := command.Header{At: v.Clock().Add(lifecycle.Hour), Actor: "restore", Node: v.Nodes()[0].ID}
+	migrate(t, trial, head)
 	plan, err := e.Plan(trial, head)
 	if err != nil {
 		t.Fatal(err)
@@ -34,6 +35,18 @@ func restoreOn(t *testing.T, e *Evidence, v *state.View) (Plan, *state.View) {
 		}
 	}
 	return plan, trial.View()
+}
+
+// migrate raises the format of an old state, as a recovery does before it plans.
+func migrate(t *testing.T, trial *state.Trial, head command.Header) {
+	t.Helper()
+	if trial.View().Cluster().Format >= command.MinServedFormat {
+		return
+	}
+	o, err := trial.Do(&command.Command{Header: head, Body: &command.Migrate{Format: command.MinServedFormat}})
+	if err != nil || !o.OK() {
+		t.Fatalf("migrate: %+v, %v", o, err)
+	}
 }
 
 func historyOf(t *testing.T, backup, history *state.View, witness lifecycle.NodeID) *Evidence {

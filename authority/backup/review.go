@@ -24,10 +24,10 @@ func (p *planner) review(w Withdrawal, g state.GroupOutcome) error {
 		return p.overrideBuiltin(w)
 	case !g.NeedsReview() && p.removalCommand(r) != "":
 		p.report(w, p.removalCaveat(r))
-	case p.changesIssuer(r) && (g.NeedsReview() || p.losesPurposes(r) || p.reported[r.Target()]):
+	case p.changesIssuer(r) && (g.NeedsReview() || p.reported[r.Target()]):
 		p.reportIssuer(w, g)
 	case !g.NeedsReview():
-		return p.reportMissingSSHKey(w)
+		return nil
 	case r.Kind == lifecycle.ProfileDropped && pki.Builtin(r.Name) == nil:
 		return p.doOrReport(w, &command.DropProfile{Name: r.Name})
 	case r.Kind == lifecycle.ProfileDropped:
@@ -40,21 +40,6 @@ func (p *planner) review(w Withdrawal, g state.GroupOutcome) error {
 		p.report(w, g.Detail)
 	}
 	return nil
-}
-
-// reportMissingSSHKey reports a compromised SSH key that the KRL cannot list. Before format 7,
-// reapplying a compromise does not add the key to an earlier revocation of an untracked certificate.
-func (p *planner) reportMissingSSHKey(w Withdrawal) error {
-	v, c := p.trial.View(), w.Record.Certificate
-	if c == nil || len(c.SSHKey) == 0 || !w.Record.Reason.IsCompromise() || v.Cluster().Format >= command.Format7 {
-		return nil
-	}
-	row, err := v.Untracked(c.ID)
-	if row != nil && len(row.SSHKey) == 0 {
-		p.report(w, fmt.Sprintf("the certificate is revoked, but servers still accept its public key, because listing it in the KRL needs state format %d: "+
-			"replace or remove any lost nodes, run chancery cluster raise-format, then repeat the revocation", command.Format7))
-	}
-	return err
 }
 
 // overrideBuiltin reapplies a change of a profile for which the state uses the built-in one.
@@ -128,9 +113,6 @@ func (p *planner) reportIssuer(w Withdrawal, g state.GroupOutcome) {
 	switch changes := have.Changes(want); {
 	case len(changes) > 0:
 		step.Why = fmt.Sprintf("issuer %s has lost a change of its limits (%s): repeat it, then renew its CA certificate", is.Name, strings.Join(changes, "; "))
-		if p.losesPurposes(w.Record) {
-			step.Why += fmt.Sprintf(". Limiting its purposes needs state format %d: run chancery cluster raise-format first", command.Format7)
-		}
 		if flags := scopeFlags(have, want); len(flags) > 0 {
 			step.Next = fmt.Sprintf("chancery issuer set %s %s", is.Name, strings.Join(flags, " "))
 		}

@@ -137,7 +137,7 @@ func TestRestoreOfNarrowedIssuer(t *testing.T) {
 		why, next string
 	}{
 		{"narrower", command.Format7, []string{"pay.corp.test"}, "pay.corp.test", "next CA certificate", rotate},
-		{"older format", command.Format6, []string{"a.corp.test", "pay.corp.test"}, "corp.test", "corp.test -> pay.corp.test", set + "'pay.corp.test'"},
+		{"older format", command.Format6, []string{"a.corp.test", "pay.corp.test"}, "a.corp.test", "corp.test -> pay.corp.test", set + "'pay.corp.test'"},
 		{"same suffix", command.Format7, []string{"othercorp.test"}, "corp.test", "corp.test -> othercorp.test", set + "'othercorp.test'"},
 		{"wider", command.Format7, []string{""}, "corp.test", "corp.test -> any", set + "'none'"},
 		{"other, then narrower", command.Format7, []string{"other.test", "pay.corp.test"}, "pay.corp.test", "next CA certificate", rotate},

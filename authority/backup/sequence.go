@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -13,17 +14,26 @@ import (
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
-// AdvanceSequences returns the commands that move CRL numbers and KRL versions past those that a
-// recovery has lost, and applies them to the trial. That requires format 5.
+// AdvanceSequences returns the commands that follow BeginEpoch in every recovery, and applies them to the
+// trial. They move CRL numbers and KRL versions past those that were lost, and migrate an old state.
 func AdvanceSequences(t *state.Trial, head command.Header, now time.Time) ([]command.Body, error) {
+	commands := []command.Body{&command.RecordLostVersions{At: lifecycle.Instant(now.UnixMilli())}}
+	if c := t.View().Cluster(); c.Format < command.MinServedFormat {
+		// With signed changes, only the entry directly after BeginEpoch may record the time. The formats
+		// that cannot record it have no signed changes.
+		position := 0
+		if c.Settings.RequiresSignatures() {
+			position = 1
+		}
+		commands = slices.Insert(commands, position, command.Body(&command.Migrate{Format: command.MinServedFormat}))
+	}
 	p := &planner{trial: t, head: head}
-	if err := p.raiseFormat(); err != nil {
-		return nil, fmt.Errorf("raise the state format: %w", err)
+	for _, body := range commands {
+		if _, err := p.do(body); err != nil {
+			return nil, fmt.Errorf("apply %s after the start of the epoch: %w", body.Kind(), err)
+		}
 	}
-	if _, err := p.do(&command.RecordLostVersions{At: lifecycle.Instant(now.UnixMilli())}); err != nil {
-		return nil, fmt.Errorf("record the time of the recovery: %w", err)
-	}
-	return p.Commands, nil
+	return commands, nil
 }
 
 // ReadCRLNumbers returns the numbers in the *.crl files below dir that a CA of the state has
@@ -31,7 +41,7 @@ func AdvanceSequences(t *state.Trial, head command.Header, now time.Time) ([]com
 func (e *Evidence) ReadCRLNumbers(v *state.View, dir fs.FS) (found []command.LostCRL, err error) {
 	err = fs.WalkDir(dir, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() || path.Ext(name) != ".crl" {
-			return nil //nolint:nilerr // ReadEvidence reports unreadable directories
+			return nil //nolint:nilerr // AddDir reports unreadable directories
 		}
 		numbers, err := readCRLNumbers(v, dir, name)
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -36,6 +37,41 @@ func TestAdvanceSequencesFromOldBackup(t *testing.T) {
 			t.Errorf("sequence %d follows %d", next, last)
 		}
 		last = next
+	}
+}
+
+func TestRecoveryMigratesOldState(t *testing.T) {
+	for format := uint64(3); format <= command.MaxFormat; format++ {
+		for _, signed := range []bool{false, format >= command.Format5} {
+			l := ledgertest.New(t)
+			ledgertest.GenesisIn(t, l, format, "n1")
+			if signed {
+				l.RequireSignatures(t)
+			}
+			trial, err := state.NewTrial(l.View())
+			if err != nil {
+				t.Fatal(err)
+			}
+			v, key := l.View(), ledgertest.PrincipalKey(ledgertest.Admin)
+			head := command.Header{At: v.Clock(), Actor: ledgertest.Admin, Node: l.NodeID()}
+			begin := &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Base: v.Position().Index - 1}
+			begin.Statement = begin.StatementFor(v.Cluster().ID, l.NodeID(), "2026-01-02T12:00:00Z")
+			if begin.SPKI, err = x509.MarshalPKIXPublicKey(key.Public()); err != nil {
+				t.Fatal(err)
+			}
+			if begin.Signature, err = sshsign.SignWith(key, command.EpochNamespace, []byte(begin.Statement)); err != nil {
+				t.Fatal(err)
+			}
+			if o, err := trial.Do(&command.Command{Header: head, Body: begin}); err != nil || !o.OK() {
+				t.Fatalf("format %d, signed = %t: %+v, %v", format, signed, o, err)
+			}
+			if _, err := AdvanceSequences(trial, head, l.Clock().Now()); err != nil {
+				t.Fatalf("format %d, signed = %t: %v", format, signed, err)
+			}
+			if c := trial.View().Cluster(); c.Format != max(format, command.MinServedFormat) || c.Recovery.WallTime == 0 {
+				t.Errorf("format %d, signed = %t: got format %d and the time %d", format, signed, c.Format, c.Recovery.WallTime)
+			}
+		}
 	}
 }
 

@@ -8,12 +8,8 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-func TestRestoreRaisesFormatForReportedSource(t *testing.T) {
-	for source, want := range map[lifecycle.Source]uint64{
-		"cert:0123456789abcdef":      command.Format6,
-		"cert:0123456789abcdef@dana": command.Format7,
-		"person:corp/sub/1":          command.Format7,
-	} {
+func TestRestoreOfFormat6BackupKeepsReportedSource(t *testing.T) {
+	for _, source := range []lifecycle.Source{"cert:0123456789abcdef", "cert:0123456789abcdef@dana", "person:corp/sub/1"} {
 		t.Run(string(source), func(t *testing.T) {
 			p := pkitest.NewPKIWithFormat(t, command.Format6, 2)
 			backup := p.Ledger.View()
@@ -27,8 +23,8 @@ func TestRestoreRaisesFormatForReportedSource(t *testing.T) {
 			if err := e.AddRecords(backup, f.records, "file", p.Nodes[0]); err != nil {
 				t.Fatal(err)
 			}
-			if _, v := restoreOn(t, e, backup); v.Cluster().Format != want || v.CompromisedAt(source) == 0 {
-				t.Errorf("format %d, compromised at %s; want format %d and a time", v.Cluster().Format, v.CompromisedAt(source), want)
+			if _, v := restoreOn(t, e, backup); v.CompromisedAt(source) == 0 {
+				t.Error("the source is not compromised after the restore")
 			}
 		})
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
@@ -44,14 +43,7 @@ func TestRestoreSSHKeyOfEscalatedRevocation(t *testing.T) {
 						t.Fatalf("%s: got %+v, %v; want %q", body.Kind(), o, err, want)
 					}
 				}
-				if format == command.Format6 {
-					if len(plan.Manual) != 1 || !strings.Contains(plan.Manual[0].Why, "raise-format") {
-						t.Fatalf("manual steps %+v, want one that raises the format", plan.Manual)
-					}
-					apply(compromise(lifecycle.ScopeIssuer), state.CertificateRevoked)
-					apply(&command.RaiseFormat{Format: command.Format7}, state.OK)
-					apply(compromise(lifecycle.ScopeIssuer), state.OK)
-				} else if len(plan.Manual) > 0 {
+				if len(plan.Manual) > 0 {
 					t.Errorf("manual steps %+v, want none", plan.Manual)
 				}
 				apply(compromise(lifecycle.ScopeIssuer), state.CertificateRevoked)

@@ -35,31 +35,6 @@ func NewStatusKey() (*StatusKey, error) {
 // Signer returns the private key, which signs status answers.
 func (k *StatusKey) Signer() *ecdsa.PrivateKey { return k.private }
 
-// Request returns a PKCS #10 request, which proves possession of the key. It contains no
-// name, because the issuer knows who asks.
-func (k *StatusKey) Request() ([]byte, error) {
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, k.private)
-	if err != nil {
-		return nil, fmt.Errorf("request a status certificate: %w", err)
-	}
-	return der, nil
-}
-
-// ParseStatusRequest reads a Request and checks its proof of possession.
-func ParseStatusRequest(der []byte) (crypto.PublicKey, error) {
-	r, err := x509.ParseCertificateRequest(der)
-	if err != nil {
-		return nil, fmt.Errorf("read a status request: %w", err)
-	}
-	if err := r.CheckSignature(); err != nil {
-		return nil, fmt.Errorf("read a status request: it does not prove possession of its key: %w", err)
-	}
-	if p, ok := r.PublicKey.(*ecdsa.PublicKey); !ok || p.Curve != elliptic.P256() {
-		return nil, fmt.Errorf("read a status request: a status key is ECDSA P-256, not %T", r.PublicKey)
-	}
-	return r.PublicKey, nil
-}
-
 func statusUsage() asn1.ObjectIdentifier { return lifecycle.StatusUsage() }
 
 // IssueStatus issues the certificate of a node's status key, for the URI

@@ -16,10 +16,7 @@ import (
 func TestStatusCertificate(t *testing.T) {
 	f := newFixture(t)
 	key := must(NewStatusKey())
-	public, err := ParseStatusRequest(must(key.Request()))
-	if err != nil || !key.private.PublicKey.Equal(public) {
-		t.Fatalf("request: %v", err)
-	}
+	public := key.Signer().Public()
 	leaf := must(f.ca.IssueStatus(f.key.NodeID(), public, now))
 	chain := []*x509.Certificate{leaf}
 	if id, err := f.bundle.VerifyStatus(chain, cluster, now); err != nil || id != f.key.NodeID() {
@@ -56,21 +53,6 @@ func TestStatusCertificate(t *testing.T) {
 	}
 	if _, err := f.ca.IssueStatus(lifecycle.NodeID("x"), public, now); err == nil {
 		t.Error("issued for a node id that is none")
-	}
-}
-
-func TestStatusRequestRefusals(t *testing.T) {
-	key := must(NewStatusKey())
-	good := must(key.Request())
-	for i := range good {
-		bad := append([]byte(nil), good...)
-		bad[i] ^= 1
-		if public, err := ParseStatusRequest(bad); err == nil && !key.private.PublicKey.Equal(public) {
-			t.Errorf("byte %d: another key was taken", i)
-		}
-		if _, err := ParseStatusRequest(good[:i]); err == nil {
-			t.Errorf("cut at %d: taken", i)
-		}
 	}
 }
 

@@ -22,11 +22,6 @@ type member struct {
 
 func found(t *testing.T) *member {
 	t.Helper()
-	return foundWithFormat(t, command.MaxFormat)
-}
-
-func foundWithFormat(t *testing.T, format uint64) *member {
-	t.Helper()
 	m := &member{now: ledgertest.NewClock().Now()}
 	store := identity.NewStore(t.TempDir())
 	key, err := store.LoadOrCreateKey()
@@ -36,7 +31,7 @@ func foundWithFormat(t *testing.T, format uint64) *member {
 	ca := authority(t, key.NodeID(), m.now)
 	m.key, m.ledger = key, ledgertest.New(t, ledgertest.WithNode(key.NodeID()))
 	m.Issuer = &Issuer{Node: key.NodeID(), CA: ca, Store: store, View: m.ledger.View, Now: func() time.Time { return m.now }}
-	m.ledger.Must(t, &command.Init{ClusterID: clusterID, Name: "test", Node: record(key.NodeID(), "n1", ca), Settings: lifecycle.DefaultSettings(), Format: format,
+	m.ledger.Must(t, &command.Init{ClusterID: clusterID, Name: "test", Node: record(key.NodeID(), "n1", ca), Settings: lifecycle.DefaultSettings(), Format: command.MaxFormat,
 		Admin: command.PrincipalRecord{Name: ledgertest.Admin, Kind: lifecycle.Person, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}}})
 	return m
 }

@@ -51,11 +51,7 @@ func TestNodeCertificateIsRenewed(t *testing.T) {
 		t.Fatalf("a failed renewal must be reported and change nothing: %v", err)
 	}
 	r.Ask = func(context.Context) (Issued, error) {
-		spki, err := x509.MarshalPKIXPublicKey(m.key.Public())
-		if err != nil {
-			return Issued{}, err
-		}
-		return m.RenewNode(m.Node, NodeRequest{SPKI: spki})
+		return m.RenewNode(m.key.Public(), nil)
 	}
 	if err := r.Renew(t.Context()); err != nil || !shown.Leaf.NotAfter.After(leaf.NotAfter) {
 		t.Errorf("not renewed: %v", err)
@@ -97,11 +93,7 @@ func TestStatusCertificateIsRenewed(t *testing.T) {
 	}
 	leader := func(s *Status) func(context.Context) (Issued, error) {
 		return func(context.Context) (Issued, error) {
-			req, err := s.Request()
-			if err != nil {
-				return Issued{}, err
-			}
-			return m.RenewStatus(m.Node, req)
+			return m.RenewStatus(s.Public())
 		}
 	}
 	s, r, _ := open()

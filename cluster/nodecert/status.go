@@ -1,6 +1,7 @@
 package nodecert
 
 import (
+	"crypto"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -42,11 +43,8 @@ func (s *Status) Open(bundle *identity.Bundle) (unusable, err error) {
 // Leaf returns the certificate, nil = none yet.
 func (s *Status) Leaf() *x509.Certificate { return s.leaf }
 
-// Request asks for a certificate of the key.
-func (s *Status) Request() (StatusRequest, error) {
-	request, err := s.key.Request()
-	return StatusRequest{Request: request}, err
-}
+// Public returns the public key.
+func (s *Status) Public() crypto.PublicKey { return s.key.Signer().Public() }
 
 // Take stores a new certificate and uses it.
 func (s *Status) Take(leaf *x509.Certificate, bundle *identity.Bundle) error {

@@ -21,9 +21,6 @@ import (
 )
 
 func (d *Daemon) startAuthority(ctx context.Context) (err error) {
-	if d.ring, err = keyring.Load(keyring.Gossip, d.files.store, d.useGossipKeys, d.log); err != nil {
-		return err
-	}
 	if d.acmeRing, err = keyring.Load(keyring.ACME, d.files.store, nil, d.log); err != nil {
 		return err
 	}

@@ -27,7 +27,6 @@ import (
 	"github.com/chancery-project/chancery/authority/usage"
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/lease"
-	"github.com/chancery-project/chancery/cluster/nodecert"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/fsmtest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -160,11 +159,7 @@ func (f *peerFixture) matrix() matrix {
 		}},
 
 		// A quarantined node gets no key certified or published, and cannot act for callers.
-		{verb: "bind-instance", want: trusted, otherName: true, request: func(t *testing.T, s subject) string { return toJSON(t, f.bindings[s.name.id()]) }},
 		{verb: "bind-instances", want: trusted, otherName: true, request: func(t *testing.T, s subject) string { return toJSON(t, []provision.Binding{f.bindings[s.name.id()]}) }},
-		{verb: "renew-certificate", want: expect{allowed: asVoter}, otherKeys: true, request: func(t *testing.T, s subject) string {
-			return toJSON(t, nodecert.NodeRequest{SPKI: s.keys.cert.Leaf().RawSubjectPublicKeyInfo, Hosts: []string{"localhost"}})
-		}},
 		{verb: "bind-ca-certificate", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
 			ca := f.rootOf(s.name)
 			return toJSON(t, command.BindCACert{Issuer: ca.Issuer, Version: 1, Node: ca.Node, DER: ca.DER, Subject: ca.Subject})
@@ -182,7 +177,6 @@ func (f *peerFixture) matrix() matrix {
 			return toJSON(t, canariesReq{signing.Canary{Consumer: "app", Instance: "host", Key: "strict", KID: strictKID(f.n1), Nonce: nonce}, []int{0}})
 		}},
 		{verb: verbTestToken + ": without a test identity", request: literal(`{"key":"strict","consumer":"app","request_id":"1"}`)},
-		{verb: "answer-challenge", want: trusted, request: literal(`{"challenge":"expired","consumer":"app","instance":"host","key":"strict"}`)},
 		{verb: "answer-challenges", want: trusted, request: literal(`[{"challenge":"expired","consumer":"app","instance":"host","key":"strict"}]`)},
 		{verb: "list-unregistered", want: trusted, request: literal(`{}`)},
 		{verb: "list-deprecated", want: trusted, request: literal(`{}`)},
@@ -212,7 +206,6 @@ func (f *peerFixture) matrix() matrix {
 		// A drained node does not sign or get secrets either.
 		{verb: "gossip-key", want: signers, request: literal(`{}`)},
 		{verb: "acme-secret", want: signers, request: literal(`{}`)},
-		{verb: "renew-status", want: expect{allowed: asVoter}, request: func(t *testing.T, s subject) string { return toJSON(t, must(s.keys.status.Request())(t)) }},
 		{verb: "record-signatures", want: signers, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.RecordSignatures{Node: s.name.id(), Groups: []command.SignatureGroup{
 				{Key: "strict", Version: 1, KID: strictKID(s.keys), Principal: "admin", Items: []command.SignatureItem{{TBS: digest, Sig: digest}}}}})

@@ -21,11 +21,12 @@ const (
 )
 
 // awaitDependency calls try until it succeeds or fails permanently. try returns a reason if the
-// failure may pass. The reason goes to the log, the service manager and the health checks.
+// failure may pass. The reason goes to the log, the service manager and the health checks. wake ends
+// the pause between two calls.
 //
 // The node waits inside the process, because a service manager gives up after a few failed
 // starts, and a network HSM can boot more slowly than all nodes.
-func (c *Config) awaitDependency(ctx context.Context, log *slog.Logger, try func() (reason string, err error)) error {
+func (c *Config) awaitDependency(ctx context.Context, log *slog.Logger, try func() (reason string, err error), wake ...<-chan struct{}) error {
 	reason, err := try()
 	if reason == "" {
 		return err
@@ -44,7 +45,7 @@ func (c *Config) awaitDependency(ctx context.Context, log *slog.Logger, try func
 			log.Warn("this node cannot start yet", "reason", reason)
 			notify(log, "STATUS="+userinput.Line(reason))
 		}
-		if background.Wait(ctx, pause); ctx.Err() != nil {
+		if background.Wait(ctx, pause, wake...); ctx.Err() != nil {
 			return ctx.Err()
 		}
 		reason, err = try()

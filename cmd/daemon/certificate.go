@@ -11,7 +11,6 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cluster/nodecert"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // renewCertificate keeps the certificate of this node valid until ctx ends. The one with which
@@ -23,30 +22,23 @@ func (d *Daemon) renewCertificate(ctx context.Context) {
 		return d.issuer.Orphaned(leaf) || leaf.Equal(first) && !hasNames(leaf, d.config.hosts())
 	}
 	r := nodecert.Renewer{Name: "node certificate", Current: d.cert.Leaf, Take: d.cert.Take, Orphaned: due, Now: time.Now, Log: d.log,
-		Ask: func(ctx context.Context) (nodecert.Issued, error) {
-			spki, err := x509.MarshalPKIXPublicKey(d.files.key.Public())
-			if err != nil {
-				return nodecert.Issued{}, fmt.Errorf("encode the identity: %w", err)
+		Ask: func(context.Context) (nodecert.Issued, error) {
+			if err := d.checkClockForRenewal(d.cert.Leaf()); err != nil {
+				return nodecert.Issued{}, err
 			}
-			return requestCertificate(ctx, d, d.cert.Leaf(), verbRenew, nodecert.NodeRequest{SPKI: spki, Hosts: d.config.hosts()}, d.issuer.RenewNode)
+			return d.issuer.RenewNode(d.files.key.Public(), d.config.hosts())
 		}}
 	r.Run(ctx)
 }
 
-// requestCertificate obtains the successor of current, which may be nil. It calls issue on this
-// node, or before format 6 sends verb to the leader.
-func requestCertificate[R any](ctx context.Context, d *Daemon, current *x509.Certificate, verb string, req R, issue func(lifecycle.NodeID, R) (nodecert.Issued, error)) (nodecert.Issued, error) {
-	if !d.issuer.SelfCertifies() {
-		return askLeader(ctx, d.reporter, verb, req, func(_ context.Context, req R) (nodecert.Issued, error) { return issue(d.node.NodeID(), req) })
-	}
-	// A wrong clock would replace a working certificate with one that no peer accepts. Without a
-	// working certificate, the node cannot compare its clock with the leader's.
+// checkClockForRenewal keeps a node with a wrong clock from replacing a working certificate with one
+// that no peer accepts. Without a working certificate, the node cannot compare its clock with the
+// leader's. current may be nil.
+func (d *Daemon) checkClockForRenewal(current *x509.Certificate) error {
 	if now := time.Now(); current != nil && now.After(current.NotBefore) && now.Before(current.NotAfter) {
-		if err := d.node.CheckClock(); err != nil {
-			return nodecert.Issued{}, err
-		}
+		return d.node.CheckClock()
 	}
-	return issue(d.node.NodeID(), req)
+	return nil
 }
 
 // hasNames reports whether a certificate is for all of the names and IP addresses.
@@ -80,12 +72,11 @@ func (d *Daemon) openStatusKey() error {
 // renewStatusCertificate keeps the certificate of the status key valid until ctx ends.
 func (d *Daemon) renewStatusCertificate(ctx context.Context) {
 	r := nodecert.Renewer{Name: "status certificate", Current: d.status.Leaf, Take: d.status.Take, Orphaned: d.issuer.Orphaned, Now: time.Now, Log: d.log,
-		Ask: func(ctx context.Context) (nodecert.Issued, error) {
-			req, err := d.status.Request()
-			if err != nil {
+		Ask: func(context.Context) (nodecert.Issued, error) {
+			if err := d.checkClockForRenewal(d.status.Leaf()); err != nil {
 				return nodecert.Issued{}, err
 			}
-			return requestCertificate(ctx, d, d.status.Leaf(), verbRenewStatus, req, d.issuer.RenewStatus)
+			return d.issuer.RenewStatus(d.status.Public())
 		}}
 	r.Run(ctx)
 }

@@ -12,9 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster/identity"
-	"github.com/chancery-project/chancery/cluster/nodecert"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/transport/peer"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -27,10 +25,6 @@ func TestCertificatesOfRemovedNodeAreRejected(t *testing.T) {
 		status, _ = n3.files.store.LoadStatusLeaf(must(n3.files.store.LoadOrCreateStatusKey())(t))
 		return status != nil
 	})
-	request := nodecert.NodeRequest{SPKI: n3.cert.Leaf().RawSubjectPublicKeyInfo}
-	if _, err := peer.Call[nodecert.NodeRequest, nodecert.Issued](ctx, n3.client, f.n1.id(), verbRenew, request); err == nil {
-		t.Error("the leader certified a follower's key")
-	}
 	// Before format 6, the leader issued this certificate.
 	fromLeader := must(f.n1.files.ca.IssueNode(n3.files.key.Public(), n3.config.hosts(), time.Now()))(t)
 	must(f.n1.verifyPeer([]*x509.Certificate{fromLeader}))(t)

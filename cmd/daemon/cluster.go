@@ -8,7 +8,6 @@ import (
 
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/nodecert"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/peer"
 	"github.com/chancery-project/chancery/transport/tlsmux"
@@ -37,7 +36,8 @@ func (d *Daemon) startCluster() (err error) {
 	node, err := cluster.Start(cluster.Config{ID: id, Key: d.files.key.Signer(), Dir: d.files.dir, Archive: d.archive, Address: d.config.Advertise.Node, Logger: d.log, Elapsed: elapsed,
 		Peers: caller{d.client}, Seeds: d.files.member.Seeds, Anchor: d.files.member.Anchor, Report: d.report, Hint: d.hint, AcceptLeader: d.config.acceptLeader,
 		WaitForReleases: d.waitForReleases, Hold: d.whyNoLease, HSM: d.keyStoreHolds, Guard: d.config.guardStore(d.store), WithoutGuard: d.config.withoutGuard, SyncBolt: !d.config.WriteAhead,
-		Streams: cluster.Streams{Listener: raftListener, Identify: identify, Dial: d.dialRaft}})
+		RequireUpgradedPeers: d.mux.RequireUpgradedPeers,
+		Streams:              cluster.Streams{Listener: raftListener, Identify: identify, Dial: d.dialRaft}})
 	if err != nil {
 		return err
 	}
@@ -75,9 +75,7 @@ func (d *Daemon) report(r *cluster.Report) {
 	r.Version = d.version
 	r.CertExpiresMS = d.cert.Leaf().NotAfter.UnixMilli()
 	r.DiskFull = d.full.Load()
-	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format5 { // older nodes reject the field
-		r.DiskFullInMS = d.diskForecast().FullIn.Milliseconds()
-	}
+	r.DiskFullInMS = d.diskForecast().FullIn.Milliseconds()
 	d.reportTrouble(r)
 	d.reportRisks(r)
 	h := d.store.Health()

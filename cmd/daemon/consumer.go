@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"io"
 	"sync"
 
@@ -20,7 +19,6 @@ import (
 // and fetches are weak evidence.
 const (
 	verbCanaries   = "sign-canaries"
-	verbChallenge  = "answer-challenge" // for older nodes
 	verbChallenges = "answer-challenges"
 	verbFetches    = "report-fetches"
 
@@ -36,9 +34,6 @@ type canariesReq struct {
 func serveConsumers(s *peer.Server, signer *signing.Signer, service *consumer.Service) {
 	peer.Handle(s, verbCanaries, func(ctx context.Context, _ peer.From, req canariesReq) ([][]byte, error) {
 		return signer.SignCanaries(ctx, req.Canary, req.Items)
-	})
-	peer.Handle(s, verbChallenge, func(_ context.Context, _ peer.From, a consumer.Answer) (consumer.Verdict, error) {
-		return service.Judge(a), nil
 	})
 	peer.Handle(s, verbChallenges, func(_ context.Context, _ peer.From, answers []consumer.Answer) ([]consumer.Verdict, error) {
 		verdicts := make([]consumer.Verdict, len(answers))
@@ -96,11 +91,7 @@ func (p *consumerPeers) AnswerChallenge(ctx context.Context, node lifecycle.Node
 		Process: func(ctx context.Context, answers []consumer.Answer) ([]consumer.Verdict, error) {
 			return peer.Call[[]consumer.Answer, []consumer.Verdict](ctx, p.client, node, verbChallenges, answers)
 		}})
-	verdict, err := queue.(*answerQueue).Do(ctx, a)
-	if errors.Is(err, peer.ErrUnknownVerb) {
-		return peer.Call[consumer.Answer, consumer.Verdict](ctx, p.client, node, verbChallenge, a)
-	}
-	return verdict, err
+	return queue.(*answerQueue).Do(ctx, a)
 }
 
 func (p *consumerPeers) ReportFetches(ctx context.Context, leader lifecycle.NodeID, list []consumer.Fetch) error {

@@ -11,7 +11,6 @@ import (
 	"github.com/chancery-project/chancery/transport/peer"
 )
 
-// verbDeprecated has its own RPC, because older nodes would reject another field in a node's report.
 const verbDeprecated = "list-deprecated"
 
 const deprecatedTimeout = time.Second

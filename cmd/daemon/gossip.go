@@ -19,6 +19,9 @@ func (d *Daemon) hint(id lifecycle.NodeID) string {
 // addresses in the log. joinGossip tries again later, because a name may not resolve yet when
 // the machine starts.
 func (d *Daemon) startGossip() (err error) {
+	if d.gossip.Load() != nil { // since the migration
+		return nil
+	}
 	g, err := cluster.StartGossip(cluster.GossipConfig{ID: d.node.NodeID(), Cluster: d.files.member.ClusterID, Bind: d.config.Listen.Gossip,
 		Advertise: d.config.Advertise.Gossip, Node: d.config.Advertise.Node, Keys: d.ring.Keys(), Logger: d.log})
 	if err != nil {

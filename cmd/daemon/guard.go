@@ -12,7 +12,6 @@ import (
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/guard"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -186,35 +185,28 @@ func (g tokenGuard) Save(ctx context.Context, record []byte) error {
 }
 
 // reportTrouble says whether this node votes, and what does not work here.
-// Nodes of older versions refuse fields that they do not know.
 func (d *Daemon) reportTrouble(r *cluster.Report) {
-	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format4 {
-		r.Probation, r.GuardTrouble = d.node.Probation(), d.node.GuardTrouble()
-		d.reportHistory(r, c.Format)
-		if s := d.backups.Load(); s != nil {
-			r.BackupTrouble = s.Trouble()
-			if written := s.Stats().Written; c.Format >= command.Format7 && !written.IsZero() {
-				r.BackupMS = written.UnixMilli()
-			}
+	r.Probation, r.GuardTrouble = d.node.Probation(), d.node.GuardTrouble()
+	r.Conflict, r.Rollback = d.node.Conflict(), d.node.Rollback()
+	if s := d.backups.Load(); s != nil {
+		r.BackupTrouble = s.Trouble()
+		if written := s.Stats().Written; !written.IsZero() {
+			r.BackupMS = written.UnixMilli()
 		}
-		if d.releasing.Load() != nil { // set after service
-			r.UnreachableIDPs = d.service.UnreachableIDPs()
-		}
-		if c.Format >= command.Format8 {
-			r.FailingTasks = d.failingTasks()
-		}
-		if c.Format >= command.Format5 {
-			r.NoBackupDir = d.config.Backup.Dir == ""
-			if err := d.journal.CheckStorage(); err != nil {
-				r.AuditError = err.Error()
-			}
-			if s := d.auditMaintenance.Load(); s != nil {
-				r.AuditDamage, r.AuditRetentionBlocked = s.Damage(), s.RetentionBlocked()
-			}
-			if s := d.archiver.Load(); s != nil {
-				status := s.Status()
-				r.ArchiveProblem, r.ArchiveOverdue = status.Problem, status.Overdue
-			}
-		}
+	}
+	if d.releasing.Load() != nil { // set after service
+		r.UnreachableIDPs = d.service.UnreachableIDPs()
+	}
+	r.FailingTasks = d.failingTasks()
+	r.NoBackupDir = d.config.Backup.Dir == ""
+	if err := d.journal.CheckStorage(); err != nil {
+		r.AuditError = err.Error()
+	}
+	if s := d.auditMaintenance.Load(); s != nil {
+		r.AuditDamage, r.AuditRetentionBlocked = s.Damage(), s.RetentionBlocked()
+	}
+	if s := d.archiver.Load(); s != nil {
+		status := s.Status()
+		r.ArchiveProblem, r.ArchiveOverdue = status.Problem, status.Overdue
 	}
 }

@@ -45,14 +45,13 @@ type joinRequest struct {
 	Proof   []byte             `json:"proof"` // see authority.JoinProof
 }
 
-// joinResponse is the answer: the new member's certificate, or the node to ask instead.
+// joinResponse is the answer: what the new member needs, or the node to ask instead.
 type joinResponse struct {
 	Leader      string                            `json:"leader,omitempty"`     // node address to ask instead
 	LeaderPin   string                            `json:"leader_pin,omitempty"` // of that node's CA, which may be newer than the token
 	Error       string                            `json:"error,omitempty"`
 	Retry       bool                              `json:"retry,omitempty"` // the error passes, such as an election
 	ClusterName string                            `json:"cluster_name,omitempty"`
-	Leaf        []byte                            `json:"leaf,omitempty"`   // DER; from format 6 on, the node issues its own
 	Bundle      []byte                            `json:"bundle,omitempty"` // PEM
 	Seeds       map[lifecycle.NodeID]cluster.Seed `json:"seeds,omitempty"`
 	GossipKeys  [][]byte                          `json:"gossip_keys,omitempty"`
@@ -126,11 +125,8 @@ func joinWithToken(ctx context.Context, c Config, t authority.JoinToken, version
 
 func (p *nodeFiles) enrol(resp joinResponse, c Config, t authority.JoinToken) error {
 	leaf, err := p.ca.IssueNode(p.key.Public(), c.hosts(), time.Now())
-	if len(resp.Leaf) > 0 {
-		leaf, err = x509.ParseCertificate(resp.Leaf)
-	}
 	if err != nil {
-		return fmt.Errorf("join: obtain the node's certificate: %w", err)
+		return fmt.Errorf("join: issue the node's certificate: %w", err)
 	}
 	bundle, err := identity.ParseBundle(resp.Bundle)
 	if err != nil {
@@ -265,7 +261,7 @@ func (d *joinHandler) serveJoin(w http.ResponseWriter, r *http.Request) {
 
 func (d *joinHandler) handleJoin(ctx context.Context, req joinRequest, remote string) joinResponse {
 	sum := sha256.Sum256(req.SPKI)
-	public, err := x509.ParsePKIXPublicKey(req.SPKI)
+	_, err := x509.ParsePKIXPublicKey(req.SPKI)
 	if err != nil || hex.EncodeToString(sum[:]) != string(req.Node.ID) {
 		return joinResponse{Error: "the identity key is not the node's"}
 	}
@@ -284,7 +280,7 @@ func (d *joinHandler) handleJoin(ctx context.Context, req joinRequest, remote st
 		d.log.Warn("a node was not let in", "node", req.Node.Name, "err", err)
 		return joinResponse{Error: err.Error(), Retry: transport.Failure(err).Retryable}
 	}
-	issued, err := d.issuer.Welcome(public, req.Node.Addrs)
+	bundle, err := d.issuer.Bundle()
 	if err != nil {
 		return joinResponse{Error: err.Error()}
 	}
@@ -299,5 +295,5 @@ func (d *joinHandler) handleJoin(ctx context.Context, req joinRequest, remote st
 	if now.Voter { // it has replaced a voter, and Raft's configuration follows
 		welcome.Vote = lifecycle.VoteSoon
 	}
-	return joinResponse{Welcome: welcome, ClusterName: d.files.member.ClusterName, Leaf: issued.Leaf, Bundle: issued.Bundle, Seeds: d.node.Members(), GossipKeys: gossip}
+	return joinResponse{Welcome: welcome, ClusterName: d.files.member.ClusterName, Bundle: bundle.PEM(), Seeds: d.node.Members(), GossipKeys: gossip}
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/cluster"
-	"github.com/chancery-project/chancery/fsm/command"
 )
 
 // keyStoreSpeed returns what this node has measured of its key store.
@@ -18,10 +17,8 @@ func (d *Daemon) keyStoreSpeed() health.KeyStoreSpeed {
 }
 
 func (d *Daemon) reportKeyStoreSpeed(r *cluster.KeyStoreReport) {
-	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format9 { // older nodes reject the fields
-		speed := d.keyStoreSpeed()
-		r.SignUS, r.Slow, r.Failing = speed.Signature.Microseconds(), speed.Slow, speed.Failing
-	}
+	speed := d.keyStoreSpeed()
+	r.SignUS, r.Slow, r.Failing = speed.Signature.Microseconds(), speed.Slow, speed.Failing
 }
 
 func reportedKeyStoreSpeed(r cluster.KeyStoreReport) health.KeyStoreSpeed {

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/lostentries"
 	"github.com/chancery-project/chancery/cluster"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/peer"
 )
@@ -42,22 +40,6 @@ func (c caller) Source(id lifecycle.NodeID) lostentries.Source {
 func (c caller) MarkReapplied(ctx context.Context, id lifecycle.NodeID) error {
 	_, err := peer.Call[empty, empty](ctx, c.client, id, verbMarkReapplied, empty{})
 	return err
-}
-
-// reportHistory adds a conflict with the leader and a detected rollback. In format 4 it uses the
-// closest fields that the previous release accepts.
-func (d *Daemon) reportHistory(r *cluster.Report, format uint64) {
-	conflict, rollback := d.node.Conflict(), d.node.Rollback()
-	if format >= command.Format5 {
-		r.Conflict, r.Rollback = conflict, rollback
-		return
-	}
-	if conflict != nil {
-		r.Probation = fmt.Sprintf("the cluster has lost entries that this node has applied; run: chancery node reapply %s", d.config.NodeName)
-	}
-	if rollback != "" {
-		r.GuardTrouble = cmp.Or(r.GuardTrouble, rollback+"; to dismiss this warning, delete "+d.files.dir.Rollback())
-	}
 }
 
 // DiscardLostEntries lets Rebuild proceed although the node has entries that the cluster lacks.

@@ -5,15 +5,12 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/cluster"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // offer adds the algorithms of this node's key store to a report.
 func (d *Daemon) offer(r *cluster.Report) {
-	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format4 {
-		r.KeyStore.Offers = lifecycle.OffersOf(func(alg lifecycle.Algorithm, bits int) bool { return d.store.Check(alg, bits) == nil })
-	}
+	r.KeyStore.Offers = lifecycle.OffersOf(func(alg lifecycle.Algorithm, bits int) bool { return d.store.Check(alg, bits) == nil })
 }
 
 // keyStoreOffers returns the algorithms of the key stores, as the nodes have reported them.

@@ -163,7 +163,7 @@ func (d *Daemon) fetchCRL(ctx context.Context, node lifecycle.NodeID, kid string
 			only = newest
 		}
 		b, err := d.readPeerCRL(ctx, n.ID, crlRequest{KID: kid, Shard: shard, ETag: only})
-		// Older nodes lack the RPC, and a quarantined node may not call it.
+		// A quarantined node may not call the RPC.
 		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 			b, err = d.fetchAt(ctx, n.Addrs.Public+path, only)
 		}

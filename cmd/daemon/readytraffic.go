@@ -140,15 +140,11 @@ func (c *trafficCheck) passes(n *lifecycle.Node, needsHealthy bool) bool {
 	defer cancel()
 	ready := make(chan bool, 1)
 	go func() { ready <- probeReady(ctx, c.peers, n, "") == http.StatusOK }()
-	const forSign = "?for=" + transport.ReadyForSign
-	query := forSign
+	query := "?for=" + transport.ReadyForSign
 	if needsHealthy {
 		query += "&for=" + transport.ReadyForHealthy
 	}
 	status := probeReady(ctx, c.peers, n, query)
-	if status == http.StatusBadRequest { // an older release, which steps back only for its signing limits
-		status = probeReady(ctx, c.peers, n, forSign)
-	}
 	return <-ready && status == http.StatusOK
 }
 

@@ -167,7 +167,7 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	if o.Plan {
 		return s.CheckSigned(o.Key, head, begin, append(first, withdraw...)...)
 	}
-	return s.BeginSigned(o.Key, head, begin, append(first, withdraw...)...)
+	return s.Begin(o.Key, head, begin, append(first, withdraw...)...)
 }
 
 // hasApprovalRules reports whether the state has approval rules, or e, which may be nil, shows later ones.

@@ -19,9 +19,6 @@ const introduceEvery = 2 * time.Second
 // gossip connected.
 func (d *Daemon) registerNode(ctx context.Context) {
 	d.seeds, d.anchor = d.files.member.Seeds, d.files.member.Anchor
-	if err := d.loadSnapshotJob(); err != nil {
-		d.log.Warn("read the last snapshot download of an older client", "err", err)
-	}
 	for {
 		if err := d.registerOnce(ctx); err != nil {
 			d.log.Debug("introduce this node", "err", err)
@@ -56,7 +53,7 @@ func (d *Daemon) registerOnce(ctx context.Context) error {
 		want.IdentityKey = d.cert.Leaf().RawSubjectPublicKeyInfo
 	}
 	current := want.Incarnation == "" && want.IdentityKey == nil && row.Addrs == want.Addrs && row.Region == want.Region && row.MaxFormat == want.MaxFormat && row.Version == want.Version && row.Driver == want.Driver
-	if current && !d.mustPostponeRaise() {
+	if current {
 		return nil
 	}
 	var err error
@@ -65,18 +62,11 @@ func (d *Daemon) registerOnce(ctx context.Context) error {
 	} else {
 		_, err = d.reporter.Propose(ctx, &want)
 	}
-	if err == nil {
-		d.registeredAt = d.service.Now()
-	}
 	return err
 }
 
 func (d *Daemon) update() command.UpdateNode {
-	region := d.config.Region
-	if c := d.node.View().Cluster(); c == nil || c.Format < command.Format4 { // older nodes do not know the field
-		region = ""
-	}
-	return command.UpdateNode{Region: region, ID: d.node.NodeID(), Addrs: d.config.addrs(), MaxFormat: d.config.reportedFormat(d.node.View().Cluster()), Version: d.version,
+	return command.UpdateNode{Region: d.config.Region, ID: d.node.NodeID(), Addrs: d.config.addrs(), MaxFormat: d.config.reportedFormat(d.node.View().Cluster()), Version: d.version,
 		Driver: d.config.KeyStore.Driver, Incarnation: d.files.dir.Incarnation()}
 }
 
@@ -85,7 +75,7 @@ func (d *Daemon) update() command.UpdateNode {
 // rebuilt node has no state; registerOnce corrects the claim long before a raise is due.
 func (c *Config) reportedFormat(cluster *lifecycle.Cluster) uint64 {
 	if c.HoldFormat && cluster != nil {
-		return cluster.Format
+		return max(cluster.Format, command.MinServedFormat) // a new node may still be replaying older entries
 	}
 	return command.MaxFormat
 }

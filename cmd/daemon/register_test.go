@@ -25,20 +25,3 @@ func TestHoldFormat(t *testing.T) {
 		}
 	}
 }
-
-func TestSnapshotJobHoldsOnlyOldFormats(t *testing.T) {
-	job := &snapshotJob{Principal: "backup", At: 1}
-	for _, c := range []struct {
-		format uint64
-		age    lifecycle.Milliseconds
-		want   bool
-	}{
-		{command.Format6, 7 * lifecycle.Day, true},
-		{command.Format6, 8 * lifecycle.Day, false},
-		{command.Format7, 0, false},
-	} {
-		if got := job.holds(&lifecycle.Cluster{Format: c.format}, job.At.Add(c.age)); got != c.want {
-			t.Errorf("%+v: got %t", c, got)
-		}
-	}
-}

@@ -67,16 +67,9 @@ func (r *reporter) Propose(ctx context.Context, c command.Body) (state.Outcome, 
 	})
 }
 
-// Bind registers several public keys with one request. Before Format 4, the leader may be of
-// a version that takes them one by one.
+// Bind registers several public keys with one request.
 func (r *reporter) Bind(ctx context.Context, list []provision.Binding) []error {
 	errs := make([]error, len(list))
-	if c := r.node.View().Cluster(); c == nil || c.Format < command.Format4 {
-		for i, b := range list {
-			_, errs[i] = askLeader(ctx, r, verbBind, b, func(ctx context.Context, b provision.Binding) (state.Outcome, error) { return bind(ctx, r.self(), b) })
-		}
-		return errs
-	}
 	refused, err := r.bindSigned(ctx, list)
 	if err == nil && len(refused) != len(list) {
 		err = fmt.Errorf("%d answers for %d key pairs", len(refused), len(list))

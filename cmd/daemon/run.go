@@ -111,9 +111,6 @@ type Daemon struct {
 	closeListeners context.CancelFunc
 	serving        sync.WaitGroup // the API and public listeners, until their last request ends
 
-	snapshotJob  atomic.Pointer[snapshotJob] // nil if there was none
-	registeredAt lifecycle.Instant           // of its last UpdateNode; used by registerNode only
-
 	spaceTrouble string
 	forecast     atomic.Pointer[disk.Forecast] // see diskForecast
 
@@ -145,6 +142,8 @@ func Run(ctx context.Context, c Config, version string, ready func(*Daemon)) err
 			return d.run(ctx, ready)
 		case d.node == nil && errors.Is(err, context.Canceled):
 			return d.stop(false) // stopped while it waited for a cluster or its key store
+		case errors.Is(err, context.Canceled):
+			return d.stop(true) // stopped while it waited for the migration
 		case !isNoSpace(err):
 			return errors.Join(err, d.stop(false))
 		}
@@ -209,6 +208,12 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 		return err
 	}
 	d.journal.ObserveSyncs(d.node.BeginAuditSync)
+	if d.ring, err = keyring.Load(keyring.Gossip, d.files.store, d.useGossipKeys, d.log); err != nil {
+		return err
+	}
+	if err = d.awaitMigration(ctx); err != nil {
+		return err
+	}
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	d.cancel = cancel
 	if err = d.startAuthority(background); err != nil {
@@ -221,9 +226,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 		return err
 	}
 	d.background(func() { d.tendSeals(background) })
-	if err = d.startPeers(); err != nil {
-		return err
-	}
+	d.startPeers()
 	if err = d.startGossip(); err != nil {
 		d.log.Warn("gossip is off and tried again: until then nodes are found at the addresses in the log only", "err", err)
 	}
@@ -246,11 +249,23 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 
 func (d *Daemon) background(f func()) { d.running.Go(f) }
 
-// startPeers starts the server for other nodes.
-func (d *Daemon) startPeers() error {
+// startPeerServer starts the server for other nodes with the RPCs that need nothing but the Raft node.
+// It does nothing if the server is running.
+func (d *Daemon) startPeerServer() {
+	if d.peers != nil {
+		return
+	}
 	d.peers = peer.NewServer(d.log)
 	d.peers.Authorize = d.authorizePeer
-	serveVerbs(d.peers, d.node, d.service, d.issuer, d.ring, d.journal)
+	serveCluster(d.peers, d.node)
+	serveLostEntries(d.peers, d.node)
+	d.serve("peers", func() error { return d.peers.Serve(d.mux.Listener(tlsmux.Peer)) })
+}
+
+// startPeers serves all requests of other nodes, and of nodes that join.
+func (d *Daemon) startPeers() {
+	d.startPeerServer()
+	serveVerbs(d.peers, d.node, d.service, d.ring, d.journal)
 	serveACME(d.peers, d.acmeHTTP, d.acmeRing, d.node.View)
 	serveArchive(d.peers, d.archiver.Load())
 	serveConsumers(d.peers, d.signer, d.consumers)
@@ -258,7 +273,6 @@ func (d *Daemon) startPeers() error {
 	serveTestTokens(d.peers, d.signer)
 	serveCRLs(d.peers, d.crls)
 	d.serveMembers()
-	d.serve("peers", func() error { return d.peers.Serve(d.mux.Listener(tlsmux.Peer)) })
 	door := newJoinServer(&joinHandler{d.config, d.service, d.node, d.files, d.ring, d.issuer, d.log}, d.log)
 	d.serve("joiners", func() error {
 		if err := door.Serve(d.mux.Listener(tlsmux.Join)); !errors.Is(err, net.ErrClosed) {
@@ -266,7 +280,6 @@ func (d *Daemon) startPeers() error {
 		}
 		return nil
 	})
-	return nil
 }
 
 // serve runs a listener. If it fails, the process stops.

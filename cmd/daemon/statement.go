@@ -43,7 +43,7 @@ func (r *reporter) updateNode(ctx context.Context, leader lifecycle.NodeID, c *c
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	base, err := peer.Call[empty, *lifecycle.StatementBase](ctx, r.client, leader, verbUpdateBase, empty{})
-	if err != nil && !errors.Is(err, peer.ErrUnknownVerb) { // a leader of an older release needs no signature
+	if err != nil {
 		return err
 	}
 	var signature []byte

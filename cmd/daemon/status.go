@@ -7,7 +7,6 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cluster"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/api"
 )
@@ -17,9 +16,6 @@ func (d *Daemon) clusterStatus(ctx context.Context) api.ClusterStatus {
 	s := d.node.Survey(ctx)
 	out := api.ClusterStatus{Reachable: map[lifecycle.NodeID]bool{}, Nodes: map[lifecycle.NodeID]api.NodeHealth{}, LastSnapshotAt: d.node.LastSnapshotAt(),
 		RoundTrips: d.node.RoundTrips()}
-	if job := d.snapshotJob.Load(); job.holds(d.node.View().Cluster(), d.service.Now()) {
-		out.OlderSnapshotClient = job.Principal
-	}
 	voters, raftVoters := map[lifecycle.NodeID]bool{}, map[lifecycle.NodeID]bool{}
 	for _, n := range d.node.View().Nodes() {
 		voters[n.ID], raftVoters[n.ID] = n.Voter, n.Voter && s.Servers[n.ServerID()]
@@ -71,11 +67,9 @@ func networkHealth(r *cluster.NetworkReport) *health.Network {
 
 // reportRisks adds the free disk space, the state of the rollback guard and the load on the key store.
 func (d *Daemon) reportRisks(r *cluster.Report) {
-	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format6 { // older nodes reject the fields
-		r.DiskFree, r.Guard = d.reserve.Free(), string(d.guardState())
-		if signer := d.releasing.Load(); signer != nil {
-			r.Saturated = signer.QueueStats().Saturated
-		}
+	r.DiskFree, r.Guard = d.reserve.Free(), string(d.guardState())
+	if signer := d.releasing.Load(); signer != nil {
+		r.Saturated = signer.QueueStats().Saturated
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/keyring"
 	"github.com/chancery-project/chancery/cluster/lease"
-	"github.com/chancery-project/chancery/cluster/nodecert"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/peer"
@@ -25,17 +24,13 @@ const (
 	verbReadIndex = "read-index"
 	verbMembers   = "members"
 	verbFence     = "fence"
-	verbBind      = "bind-instance"
 	verbBindAll   = "bind-instances"
-	verbRenew     = "renew-certificate"
 	verbGossipKey = "gossip-key"
-	verbJournal   = "read-ledger" // as older nodes call it
+	verbJournal   = "read-ledger"
 	verbRescue    = "rescue-principal"
 
 	verbUpdateBase = "update-node-base"
 	verbUpdateNode = "update-node"
-
-	verbRenewStatus = "renew-status"
 
 	verbACME       = "acme"
 	verbACMESecret = "acme-secret"
@@ -44,8 +39,8 @@ const (
 
 type empty struct{}
 
-// serveVerbs registers the handlers for requests of other nodes.
-func serveVerbs(s *peer.Server, n *cluster.Node, svc *authority.Service, i *nodecert.Issuer, gossip *keyring.Ring, journal *audit.Journal) {
+// serveCluster registers the handlers of cluster.Peers.
+func serveCluster(s *peer.Server, n *cluster.Node) {
 	peer.Handle(s, verbConfirm, func(ctx context.Context, from peer.From, req cluster.ConfirmReq) (cluster.ConfirmResp, error) {
 		return n.HandleConfirm(ctx, from.Node, req)
 	})
@@ -58,16 +53,16 @@ func serveVerbs(s *peer.Server, n *cluster.Node, svc *authority.Service, i *node
 	peer.Handle(s, verbMembers, func(context.Context, peer.From, empty) (map[lifecycle.NodeID]cluster.Seed, error) {
 		return n.HandleMembers(), nil
 	})
-	peer.Handle(s, verbBind, func(ctx context.Context, from peer.From, b provision.Binding) (state.Outcome, error) {
-		return bind(ctx, svc.Peer(from.Node, from.Remote), b)
-	})
+}
+
+// serveVerbs registers the handlers for requests of other nodes.
+func serveVerbs(s *peer.Server, n *cluster.Node, svc *authority.Service, gossip *keyring.Ring, journal *audit.Journal) {
 	peer.Handle(s, verbBindAll, func(ctx context.Context, from peer.From, list []provision.Binding) ([]string, error) {
 		return bindAll(ctx, svc.Peer(from.Node, from.Remote), list)
 	})
 	peer.Handle(s, verbUpdateBase, func(ctx context.Context, from peer.From, _ empty) (*lifecycle.StatementBase, error) {
 		return svc.Peer(from.Node, from.Remote).UpdateBase(ctx)
 	})
-	serveLostEntries(s, n)
 	for _, p := range nodeProposals {
 		p.serve(s, svc)
 	}
@@ -82,12 +77,6 @@ func serveVerbs(s *peer.Server, n *cluster.Node, svc *authority.Service, i *node
 	})
 	peer.Handle(s, verbRescue, func(ctx context.Context, from peer.From, req authority.RescueAsk) (authority.RescueState, error) {
 		return svc.Peer(from.Node, from.Remote).Rescue(ctx, req)
-	})
-	peer.Handle(s, verbRenew, func(_ context.Context, from peer.From, req nodecert.NodeRequest) (nodecert.Issued, error) {
-		return i.RenewNode(from.Node, req)
-	})
-	peer.Handle(s, verbRenewStatus, func(_ context.Context, from peer.From, req nodecert.StatusRequest) (nodecert.Issued, error) {
-		return i.RenewStatus(from.Node, req)
 	})
 	peer.Handle(s, verbGossipKey, func(_ context.Context, from peer.From, _ empty) ([][]byte, error) {
 		return gossip.Share(n.View(), from.Node)

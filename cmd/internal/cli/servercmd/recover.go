@@ -103,7 +103,7 @@ func runRecover(s *cmdutil.Session) error {
 	}
 	s.Warn(partitionWarnings(plan))
 	restoreArchives(s, conf, "", plan)
-	v := recoveryView(plan, s.Format, hasAdminKey(s))
+	v := recoveryView(plan, hasAdminKey(s))
 	v.Summary = recoverySummary(s, plan, v)
 	return s.Print(v)
 }
@@ -183,15 +183,11 @@ func waitText(keys, atOnce int) string {
 // maxReappliedLines keeps a bulk revocation from hiding the rest of the report.
 const maxReappliedLines = 50
 
-func recoveryView(p daemon.RecoveryPlan, format string, hasAdminKey bool) output.View {
-	survivor, gone := "continues", "left out"
-	if format == output.FormatCSV || format == output.FormatExcel { // scripts depend on the released names
-		survivor, gone = "goes on", "given up"
-	}
+func recoveryView(p daemon.RecoveryPlan, hasAdminKey bool) output.View {
 	v := output.View{Value: p, Names: []string{p.Node}}
 	v.AddField("cluster", fmt.Sprintf("%s, epoch %d begins", p.Cluster, p.Epoch))
-	v.AddField(survivor, fmt.Sprintf("%s alone, from entry %d of %s", p.Node, p.Entry, p.EntryAt.Format(time.RFC3339)))
-	v.AddField(gone, strings.Join(p.Gone, ", "))
+	v.AddField("continues", fmt.Sprintf("%s alone, from entry %d of %s", p.Node, p.Entry, p.EntryAt.Format(time.RFC3339)))
+	v.AddField("left out", strings.Join(p.Gone, ", "))
 	if p.Complete.IsZero() {
 		v.AddField("complete", "unknown")
 	} else {

@@ -8,21 +8,11 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/cmd/daemon"
-	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 )
-
-func TestRecoveryViewKeepsReleasedCSVFields(t *testing.T) {
-	for format, want := range map[string][2]string{output.FormatTable: {"continues", "left out"}, output.FormatCSV: {"goes on", "given up"}} {
-		rows := recoveryView(daemon.RecoveryPlan{Node: "n1", Gone: []string{"n2"}}, format, false).Rows
-		if got := [2]string{rows[1][0], rows[2][0]}; got != want {
-			t.Errorf("%s: got %q, want %q", format, got, want)
-		}
-	}
-}
 
 func TestRestorePlanGivesNextSteps(t *testing.T) {
 	for _, hasKey := range []bool{false, true} {
-		text := fmt.Sprint(recoveryView(daemon.RecoveryPlan{Restored: true}, output.FormatTable, hasKey).Rows)
+		text := fmt.Sprint(recoveryView(daemon.RecoveryPlan{Restored: true}, hasKey).Rows)
 		if !strings.Contains(text, "chancery cert renew") || strings.Contains(text, "--kit") == hasKey {
 			t.Errorf("with an admin's key %t: %s", hasKey, text)
 		}
@@ -45,7 +35,7 @@ func TestRestoreReportsLostProposals(t *testing.T) {
 	for _, done := range []bool{false, true} {
 		for _, rules := range []bool{false, true} {
 			plan := daemon.RecoveryPlan{Restored: true, Done: done, ApprovalRules: rules, Evidence: &daemon.Found{LostProposals: []string{"p-1"}}}
-			text := fmt.Sprint(recoveryView(plan, output.FormatTable, true).Rows)
+			text := fmt.Sprint(recoveryView(plan, true).Rows)
 			if !strings.Contains(text, "p-1") || strings.Contains(text, "opened after the backup are lost") != rules {
 				t.Errorf("with approval rules %t: %s", rules, text)
 			}

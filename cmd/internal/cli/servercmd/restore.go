@@ -141,7 +141,7 @@ func runRestore(s *cmdutil.Session) error {
 		return err
 	}
 	restoreArchives(s, conf, file, plan)
-	v := recoveryView(plan, s.Format, hasAdminKey(s))
+	v := recoveryView(plan, hasAdminKey(s))
 	v.Value = restorePlan{plan, warning, tested}
 	if rehearse {
 		v = tested.view(v)
