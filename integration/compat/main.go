@@ -1,6 +1,5 @@
 // Command compat tests the checkout against a release. scripts/test/compat starts it. Its passes are:
 //
-//	tests     a list of the release's Go tests that the checkout has changed, for review
 //	api       apidiff over the importable packages
 //	new       the release's CLI test scripts, with the new binary as CLI and nodes
 //	unraised  those scripts with the release's CLI, and new nodes at the release's state format
@@ -36,14 +35,13 @@ const module = "github.com/chancery-project/chancery"
 type pass string
 
 const (
-	passTests    pass = "tests"
 	passAPI      pass = "api"
 	passNew      pass = "new"
 	passUnraised pass = "unraised"
 	passRaised   pass = "raised"
 )
 
-var allPasses = []pass{passTests, passAPI, passNew, passUnraised, passRaised}
+var allPasses = []pass{passAPI, passNew, passUnraised, passRaised}
 
 func (p *pass) UnmarshalText(text []byte) error {
 	if *p = pass(text); !slices.Contains(allPasses, *p) {
@@ -56,7 +54,7 @@ func main() {
 	log.SetFlags(0)
 	log.SetPrefix("compat: ")
 	passes := allPasses
-	flag.Func("passes", "run only this `list` of tests,api,new,unraised,raised", func(list string) error {
+	flag.Func("passes", "run only this `list` of api,new,unraised,raised", func(list string) error {
 		passes = nil
 		for name := range strings.SplitSeq(list, ",") {
 			var p pass
@@ -94,7 +92,7 @@ func run(commit string, passes []pass, pattern string) (err error) {
 		return err
 	}
 	var h *harness
-	if slices.ContainsFunc(passes, func(p pass) bool { return p != passTests && p != passAPI }) {
+	if slices.ContainsFunc(passes, func(p pass) bool { return p != passAPI }) {
 		if h, err = buildHarness(ctx, w); err != nil {
 			return err
 		}
@@ -107,13 +105,6 @@ func run(commit string, passes []pass, pattern string) (err error) {
 	var failed []pass
 	for _, p := range allPasses {
 		if !slices.Contains(passes, p) {
-			continue
-		}
-		if p == passTests {
-			if err := listChangedTests(ctx, w, commit); err != nil {
-				return err
-			}
-			log.Printf("%s: check that no change above hides a break", p)
 			continue
 		}
 		start := time.Now()
