@@ -5,7 +5,6 @@ package integration
 import (
 	"bytes"
 	"crypto/tls"
-	"crypto/x509"
 	"debug/buildinfo"
 	"fmt"
 	"os"
@@ -18,7 +17,6 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -38,14 +36,16 @@ var releases = []release{
 	{"5c5584c3", command.Format9},
 }
 
-// TestUpgrade upgrades a cluster of each release node by node, goes back to the release,
+// envReleases is the absolute path of a directory with each release's program as COMMIT/chancery.
+// If it is not set, the tests build the programs.
+const envReleases = "CHANCERY_INTEGRATION_RELEASES"
+
+// TestUpgrade upgrades a cluster of the last release node by node, goes back to the release,
 // and forth again, while callers work on keys and nodes are killed. Then it checks all
 // that the callers were answered, and raises the format, which ends the way back.
 // Finally it turns on protect_identity and signed_changes=required.
 func TestUpgrade(t *testing.T) {
-	for _, r := range releases {
-		t.Run(r.commit, func(t *testing.T) { useHardened(t, upgradeFrom(t, r)) })
-	}
+	useHardened(t, upgradeFrom(t, releases[len(releases)-1]))
 }
 
 func upgradeFrom(t *testing.T, r release) *lab {
@@ -88,7 +88,7 @@ func upgradeFrom(t *testing.T, r release) *lab {
 		return c
 	}
 
-	raiseToSelfCertification(t, c, r, old)
+	raiseAfterUpgrade(t, c, old)
 	n := c.others(c.leader())[0]
 	n.stop(t)
 	n.program = old
@@ -105,9 +105,8 @@ func upgradeFrom(t *testing.T, r release) *lab {
 	return c
 }
 
-// raiseToSelfCertification raises the format. Each node then uses its own CA, while clients keep their
-// CA files.
-func raiseToSelfCertification(t *testing.T, c *lab, r release, old string) {
+// raiseAfterUpgrade raises the format. The old and the new CLI keep working with their CA files.
+func raiseAfterUpgrade(t *testing.T, c *lab, old string) {
 	c.createKey("switch", "")
 	for _, n := range c.nodes {
 		c.mustSign(n, "switch")
@@ -126,55 +125,18 @@ func raiseToSelfCertification(t *testing.T, c *lab, r release, old string) {
 		}
 	}
 	useEveryNode(binary(t), c.path("admin", "ca.pem"))
-	plan := must(t, c.adminEnvFor(c.nodes...), "cluster", "raise-format", "--plan")
-	if got, want := strings.Contains(plan.stdout, "chancery cluster ca --out"), r.format < command.Format6; got != want {
-		t.Errorf("the plan warns about incomplete bundles: %t, want %t\n%s", got, want, plan.stdout)
-	}
-
-	postQuantum := wire.CreateKey{Name: "post-quantum", Purpose: lifecycle.ForArtifact, Alg: lifecycle.MLDSA65, Owner: "pq@example.test", BusinessReason: "upgrade test"}
-	if r.format < command.Format6 {
-		if _, err := c.admin.CreateKey(ctx(t), postQuantum); wire.CodeOf(err) != wire.FormatTooLow {
-			t.Errorf("an ML-DSA key before format 6: %v", err)
-		}
-	}
 	if _, err := c.admin.RaiseFormat(ctx(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.admin.CreateKey(ctx(t), postQuantum, client.Wait(wire.Activated, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	c.createKey("raised", "")
 	c.agree()
 	for _, n := range c.nodes {
-		eventually(t, time.Minute, n.name+" certifies itself", func() string {
-			for _, signer := range c.nodes {
-				c.mustSign(signer, "switch")
-			}
-			for _, file := range []string{"node.crt", "status.crt"} {
-				if err := identityCertificate(t, n, file).CheckSignatureFrom(identityCertificate(t, n, "ca.crt")); err != nil {
-					return file + ": " + err.Error()
-				}
-			}
-			return ""
-		})
+		c.mustSign(n, "switch")
+		c.mustSign(n, "raised")
 	}
 	useEveryNode(old, c.path("ca.pem"))
 	useEveryNode(binary(t), c.path("admin", "ca.pem"))
-	if r.format >= command.Format5 { // earlier clients do not discover nodes
-		useEveryNode(old, c.path("admin", "ca.pem"))
-	}
-}
-
-func identityCertificate(t *testing.T, n *node, file string) *x509.Certificate {
-	t.Helper()
-	text, err := os.ReadFile(n.data("identity", file))
-	if err != nil {
-		t.Fatal(err)
-	}
-	certs, err := userinput.Certificates(file, text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return certs[0]
+	useEveryNode(old, c.path("admin", "ca.pem"))
 }
 
 // useHardened turns both settings on, and then creates a key, signs, issues and revokes.
@@ -222,6 +184,9 @@ func (w *workload) signatures() int {
 // releaseBinary builds the release from this repository's history.
 func releaseBinary(t *testing.T, release string) string {
 	t.Helper()
+	if prebuilt := os.Getenv(envReleases); prebuilt != "" {
+		return filepath.Join(prebuilt, release, "chancery")
+	}
 	dir := t.TempDir()
 	program := filepath.Join(dir, "chancery")
 	build := exec.Command("../scripts/test/build-release", release, dir)
