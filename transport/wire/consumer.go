@@ -346,7 +346,7 @@ type Confirmed struct {
 	// RevokedRoots are the reported roots that must be removed from the trust store, as KEY/VERSION.
 	RevokedRoots []string `json:"revoked_roots,omitempty"`
 
-	// ListsIgnored means that the cluster cannot record the KRL version or the CRLs until its upgrade is finished.
+	// ListsIgnored is always false, because every cluster records the KRL version and the CRLs.
 	ListsIgnored bool `json:"lists_ignored,omitempty"`
 }
 

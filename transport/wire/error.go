@@ -26,7 +26,7 @@ type Error struct {
 
 	Principals []string `json:"principals,omitempty"` // with ambiguous_principal: the values for HeaderPrincipal
 
-	// Operation is set with format_too_low if a part of a revocation was carried out. It describes that part.
+	// Operation is always nil, because a refused revocation changes nothing.
 	Operation *Operation `json:"operation,omitempty"`
 
 	Status int           `json:"-"` // HTTP status as received; 0 = that of the code
