@@ -19,6 +19,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -30,6 +31,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -195,6 +197,9 @@ func (f *authzCluster) roundTrip(t *testing.T, as credential, method, target, bo
 	t.Helper()
 	r := must(http.NewRequestWithContext(t.Context(), method, target, strings.NewReader(body)))(t)
 	r.Header.Set("Content-Type", wire.TypeJSON)
+	if method != http.MethodGet {
+		r.Header.Set(wire.HeaderFormat, strconv.FormatUint(command.MaxFormat, 10))
+	}
 	for pair := range slices.Chunk(header, 2) {
 		r.Header.Set(pair[0], pair[1])
 	}

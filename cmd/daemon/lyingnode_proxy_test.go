@@ -121,6 +121,7 @@ func (n *lyingNode) forward(r *http.Request, target string, body []byte, header 
 	}
 	out.Header.Set("Authorization", r.Header.Get("Authorization"))
 	out.Header.Set("Content-Type", wire.TypeJSON)
+	out.Header.Set(wire.HeaderFormat, r.Header.Get(wire.HeaderFormat))
 	for pair := range slices.Chunk(header, 2) {
 		out.Header.Set(pair[0], pair[1])
 	}
