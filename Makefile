@@ -214,9 +214,9 @@ kills: deps ## nodes killed at every step of bootstrap, of a rotation, of issuin
 	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m -run 'Test((RotationLeader|Issue)Killed|Bootstrap)$$' ./integration
 
 .PHONY: upgrade
-upgrade: deps ## upgrade and downgrade each release under load and kills, then require signed changes
+upgrade: deps ## upgrade and downgrade the last release under load, and open each release's data
 	go vet -tags extended,upgrade ./integration
-	go test -tags extended,upgrade -count=1 -v -timeout 2h -run 'TestUpgrade$$' ./integration
+	go test -tags extended,upgrade -count=1 -v -timeout 2h -run 'Test(Upgrade|Migration)$$' ./integration
 
 # Prefix for a command whose processes share a wall clock that can be moved.
 MOVABLE_CLOCK = clock=$$(mktemp) && trap 'rm -f "$$clock"' EXIT && head -c 8 /dev/zero > "$$clock" && \
