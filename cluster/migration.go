@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -25,7 +26,7 @@ import (
 // while a new node replays the early log of a cluster that has migrated long ago.
 func (n *Node) checkFormat(v *state.View) error {
 	if c := v.Cluster(); c != nil && c.Format < n.minFormat {
-		return fmt.Errorf("%w: it has state format %d, and this release requires format %d", ledger.ErrStale, c.Format, n.minFormat)
+		return fmt.Errorf("%w: it has state format %d, and this release requires format %d. If that lasts, upgrade the other nodes and restart this one", ledger.ErrStale, c.Format, n.minFormat)
 	}
 	return nil
 }
@@ -89,6 +90,7 @@ func (n *Node) Migrating() bool {
 // migrate returns when the state has reached a format that can be served.
 func (n *Node) migrate(ctx context.Context) {
 	for n.Migrating() && ctx.Err() == nil {
+		leads := n.Leadership().Ready // first, so that the view has every entry of earlier terms
 		v := n.View()
 		if c := v.Cluster(); c != nil && n.checkFormat(v) == nil {
 			n.Logger.Info("migrated", "format", c.Format)
@@ -96,7 +98,7 @@ func (n *Node) migrate(ctx context.Context) {
 			close(n.migrated)
 			return
 		}
-		if n.Leadership().Ready {
+		if leads {
 			n.proposeMigration(ctx, v)
 		}
 		select {
@@ -132,7 +134,7 @@ func (n *Node) stopIfLeadingOldCluster() {
 		return
 	}
 	if err := n.checkFormat(n.View()); err != nil {
-		n.Fatal(fmt.Errorf("%w. Upgrade the other nodes, and start this one again", err))
+		n.Fatal(fmt.Errorf("this node cannot lead: %w", err))
 	}
 }
 
@@ -156,22 +158,26 @@ func (n *Node) WhyMigrating(ctx context.Context) string {
 		why += ", without voting (" + n.Probation() + ")"
 	}
 	if 2*len(missing) < len(voters) {
-		return why + ", which begins when the voters have elected a leader"
+		return why + ", which begins when an upgraded node leads. If a node of the previous release leads: chancery node transfer-leader"
 	}
 	return why + ", which begins when a majority of the voters runs this release. Not upgraded or not reachable: " + strings.Join(missing, ", ") +
-		". Upgrade and start them, or install the previous release on this node again"
+		". Upgrade and start them. To avoid downtime while they serve, or if they already have the new format, install the previous release on this node again"
 }
 
 // unreachable returns the sorted names of the other nodes among ids that do not respond.
 func (n *Node) unreachable(ctx context.Context, ids []lifecycle.NodeID) (names []string) {
-	for _, id := range ids {
-		if id == n.ID {
-			continue
+	ctx, cancel := context.WithTimeout(ctx, n.pace().round)
+	defer cancel()
+	errs := make([]error, len(ids))
+	var requests sync.WaitGroup
+	for i, id := range ids {
+		if id != n.ID {
+			requests.Go(func() { _, errs[i] = n.askReport(ctx, id) })
 		}
-		round, cancel := context.WithTimeout(ctx, n.pace().round)
-		_, err := n.askReport(round, id)
-		cancel()
-		if err == nil {
+	}
+	requests.Wait()
+	for i, id := range ids {
+		if errs[i] == nil {
 			continue
 		}
 		if row := n.View().Node(id); row != nil {

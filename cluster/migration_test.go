@@ -146,7 +146,7 @@ func TestNewNodeDoesNotLeadOldCluster(t *testing.T) {
 			_ = l.leader().node.Load().TransferLeadership(t.Context(), m.id) // tried again
 			return false
 		})
-		if !strings.Contains(m.why().Error(), "Upgrade the other nodes") {
+		if !strings.Contains(m.why().Error(), "upgrade the other nodes") {
 			t.Errorf("it stopped with %v", m.why())
 		}
 		l.writeAmong(l.others(m)...)

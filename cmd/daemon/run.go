@@ -68,6 +68,7 @@ type Daemon struct {
 	token     atomic.Pointer[token]          // of the key store when it worked for the first time
 	provision *provision.Reconciler
 	peers     *peer.Server
+	joins     atomic.Pointer[joinHandler] // nil during a migration
 	client    *peer.Client
 	cert      *nodecert.Node
 	issuer    *nodecert.Issuer
@@ -249,8 +250,8 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 
 func (d *Daemon) background(f func()) { d.running.Go(f) }
 
-// startPeerServer starts the server for other nodes with the RPCs that need nothing but the Raft node.
-// It does nothing if the server is running.
+// startPeerServer serves the requests of other nodes that need only the Raft node. It does nothing if
+// the server is running.
 func (d *Daemon) startPeerServer() {
 	if d.peers != nil {
 		return
@@ -260,10 +261,13 @@ func (d *Daemon) startPeerServer() {
 	serveCluster(d.peers, d.node)
 	serveLostEntries(d.peers, d.node)
 	d.serve("peers", func() error { return d.peers.Serve(d.mux.Listener(tlsmux.Peer)) })
+	joiners := newJoinServer(http.HandlerFunc(d.serveJoinProtocol), d.log)
+	d.serve("joiners", func() error { return joiners.Serve(d.mux.Listener(tlsmux.Join)) })
 }
 
 // startPeers serves all requests of other nodes, and of nodes that join.
 func (d *Daemon) startPeers() {
+	d.joins.Store(&joinHandler{d.config, d.service, d.node, d.files, d.ring, d.issuer, d.log})
 	d.startPeerServer()
 	serveVerbs(d.peers, d.node, d.service, d.ring, d.journal)
 	serveACME(d.peers, d.acmeHTTP, d.acmeRing, d.node.View)
@@ -273,13 +277,6 @@ func (d *Daemon) startPeers() {
 	serveTestTokens(d.peers, d.signer)
 	serveCRLs(d.peers, d.crls)
 	d.serveMembers()
-	door := newJoinServer(&joinHandler{d.config, d.service, d.node, d.files, d.ring, d.issuer, d.log}, d.log)
-	d.serve("joiners", func() error {
-		if err := door.Serve(d.mux.Listener(tlsmux.Join)); !errors.Is(err, net.ErrClosed) {
-			return err
-		}
-		return nil
-	})
 }
 
 // serve runs a listener. If it fails, the process stops.
