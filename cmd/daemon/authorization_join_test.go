@@ -66,7 +66,7 @@ func (f *peerFixture) requestJoin(t *testing.T, token authority.JoinToken, key [
 	record := files.record(config, "test")
 	resp := must(joinOnce(t.Context(), token, f.n1.config.Advertise.Node,
 		joinRequest{TokenID: token.ID, Node: record, SPKI: spkiOf(t, files.key.Signer()), Proof: authority.JoinProof(key, token.Cluster, record)}))(t)
-	if f.view().Node(record.ID) != nil || len(resp.Leaf)+len(resp.GossipKeys) > 0 {
+	if f.view().Node(record.ID) != nil || len(resp.Bundle)+len(resp.GossipKeys) > 0 {
 		return response{allowed, `{}`}
 	}
 	return errorMessages{unauthenticated: {"its proof is wrong"}, "spent": {"was used"}}.classify(resp.Error)
