@@ -51,10 +51,7 @@ type Binding struct {
 const maxBindingAncestors = 8
 
 func (b *Binding) setSource(v *state.View, caller Caller) {
-	source := caller.RecordedSource(v)
-	if v.Cluster().Format >= command.Format7 {
-		source = source.UsedBy(caller.Principal) // an account's row has no other record of the binding's creator
-	}
+	source := caller.Source.UsedBy(caller.Principal) // an account's row has no other record of the binding's creator
 	b.Source, b.Person, b.PersonSub = source, caller.Person, caller.PersonSub
 	if t := v.Token(source.Name()); t != nil && source.Kind() == lifecycle.FromToken && b.ExpiresAt > t.ExpiresAt.Add(state.ExpiredTokenKept) {
 		// A thief can lengthen only the near end of the chain, so the far end stays.
@@ -128,9 +125,6 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 	}
 	accounts := "one ACME account"
 	if uses > 1 {
-		if fresh.Cluster().Format < command.Format5 { // older nodes cannot read such a binding
-			return b, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "a binding with several uses requires state format %d", command.Format5)
-		}
 		b.Uses, accounts = uses, fmt.Sprintf("%d ACME accounts", uses)
 	}
 	if err := checkBinding(fresh.View, &b); err != nil {

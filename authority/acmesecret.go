@@ -70,7 +70,7 @@ type acmeSecretTask struct {
 func (t *acmeSecretTask) run(ctx context.Context, s *Service, v *state.View, now lifecycle.Instant) lifecycle.Instant {
 	later := now.Add(lifecycle.Milliseconds(maxSleep.Milliseconds()))
 	c := v.Cluster()
-	if s.acme == nil || c.Format < command.Format4 {
+	if s.acme == nil {
 		return later
 	}
 	newest, due := newestACMESecret(c), t.retryAt

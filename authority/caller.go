@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/idp"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -36,7 +35,7 @@ type Credential struct {
 type Caller struct {
 	Principal string
 	Person    lifecycle.PersonID  // who logged in as Principal with single sign-on; "" for other credentials
-	PersonSub lifecycle.PersonSub // identifies Person; "" before format 7
+	PersonSub lifecycle.PersonSub // identifies Person
 	TokenID   string              // "" if the credential is not a token of this cluster
 	KeyHash   []byte              // of the key pair with which an ACME account signed the request; nil for others
 	Remote    string
@@ -142,9 +141,7 @@ func resolve(v *state.View, c Credential, now time.Time) (Caller, error) {
 		if err := checkKeyNotBlocked(v, p, caller.Source); err != nil {
 			return Caller{}, err
 		}
-		if v.Cluster().Format >= command.Format4 { // nodes of older formats cannot read it in an entry
-			caller.Admission.Index = v.Position().Index
-		}
+		caller.Admission.Index = v.Position().Index
 		return caller, nil
 	}
 	return Caller{}, fmt.Errorf("%w: send a client certificate or a bearer token", ErrUnauthenticated)
@@ -161,14 +158,6 @@ func (c Caller) Valid(v *state.View, now lifecycle.Instant) bool {
 		return t != nil && t.RevokedAt == 0 && !t.Ended(now) && !c.ParentRevoked(v)
 	}
 	return v.Admits(c.Principal, c.Admission) && !c.loginRevoked(v) && (c.Admission.IDP == "" || now < c.Admission.ExpiresAt)
-}
-
-// RecordedSource returns the Source for an entry, or "" while older nodes could not read it.
-func (c Caller) RecordedSource(v *state.View) lifecycle.Source {
-	if v.Cluster().Format < command.Format6 {
-		return ""
-	}
-	return c.Source
 }
 
 func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error) {

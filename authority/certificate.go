@@ -56,11 +56,7 @@ func (p *Peer) proposeIssuance(ctx context.Context, verb string, about lifecycle
 	if err := c.Check(); err != nil {
 		return state.Outcome{}, Refuse(state.Invalid, "", "%s: %v", verb, err)
 	}
-	part := issuancePart{"node:" + n.Name, c}
-	if intents, ok := c.(*command.IssueIntents); ok {
-		return p.s.announceUncompromised(ctx, part.actor, intents)
-	}
-	return p.s.commitIssuance(ctx, part)
+	return p.s.commitIssuance(ctx, issuancePart{"node:" + n.Name, c})
 }
 
 // BindCACert registers a CA certificate that the node's instance signed, for itself or for

@@ -260,7 +260,7 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		if d, ok := body.(*command.ScheduleDestroy); ok && !d.Cancel { // the waiting period starts at the cluster's time, which can be later than the plan's
 			d.DestroyAt = max(d.DestroyAt, max(at, v.Clock()).Add(v.Key(d.Key).Policy.DestroyWait))
 		}
-		cmd := &command.Command{Body: body, Header: s.headerOf(v, req, at, reads)}
+		cmd := &command.Command{Body: body, Header: s.headerOf(req, at, reads)}
 		if o, fence = state.Preview(v, cmd); o.Code == state.ApprovalRequired || o.Code == state.NotEnoughApprovers && req.BreakGlass != "" {
 			if waits = o.Detail; req.BreakGlass != "" {
 				waits = ""
@@ -336,9 +336,9 @@ func (r Request) checkRead(v *state.View, body command.Body) error {
 }
 
 // headerOf returns the header of a caller's command, without the signature.
-func (s *Service) headerOf(v *state.View, req Request, at lifecycle.Instant, reads []command.RowRef) command.Header {
+func (s *Service) headerOf(req Request, at lifecycle.Instant, reads []command.RowRef) command.Header {
 	return command.Header{At: at, Actor: req.Caller.Principal, Person: req.Caller.Person, PersonSub: req.Caller.PersonSub, Node: s.ledger.NodeID(),
-		RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads, Source: req.Caller.RecordedSource(v)}
+		RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads, Source: req.Caller.Source}
 }
 
 // recordOutcome records how a change ended. The decision is already on the disk, so nobody

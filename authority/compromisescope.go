@@ -2,7 +2,6 @@ package authority
 
 import (
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -17,15 +16,11 @@ func compromiseScope(v *state.View, principal string, c *lifecycle.Certificate) 
 	case access.Decide(p, access.CertRevoke, c.Issuer).Allowed:
 		scope = lifecycle.ScopeIssuer
 	}
-	format := v.Cluster().Format
 	switch {
 	case c.Test: // an enrolment does not prove possession of the probe key
 		return scope, nil
-	case c.SSH() && format >= command.Format5:
+	case c.SSH():
 		return scope, nil
-	case c.SSH() && scope.Limited():
-		return 0, Refuse(state.FormatTooLow, "revoke it now with --reason superseded, and ask an admin to report the compromise",
-			"at state format %d a compromise blocks an SSH key for every principal, which requires the admin or operator role on all keys: nothing was revoked", format)
 	case c.Profile == lifecycle.ProfileOCSP && scope.Limited():
 		return 0, &Denied{"a node's OCSP responder key serves every issuer, so reporting its compromise requires the admin or operator role on all keys: use --reason superseded"}
 	case c.NodeTLS() && scope.Limited():

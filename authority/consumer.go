@@ -43,7 +43,7 @@ func (s *Service) RegisterConsumer(ctx context.Context, req Request, r command.C
 	return res, secret, enrolment.ExpiresAt, nil
 }
 
-// RegisterConsumerWithoutToken registers a verifier that gets its credential later. It requires format 8.
+// RegisterConsumerWithoutToken registers a verifier that gets its credential later.
 func (s *Service) RegisterConsumerWithoutToken(ctx context.Context, req Request, r command.ConsumerRecord) (Result, error) {
 	return s.registerConsumer(ctx, req, r, command.Enrolment{})
 }
@@ -52,9 +52,6 @@ func (s *Service) registerConsumer(ctx context.Context, req Request, r command.C
 	var warnings []string
 	res, err := s.change(ctx, req, access.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := mayEditConsumer(v, req.Caller, r.Keys); err != nil {
-			return nil, nil, err
-		}
-		if err := checkProbeOptionsFormat(v, &r); err != nil {
 			return nil, nil, err
 		}
 		body := &command.RegisterConsumer{Consumer: r, Enrolment: enrolment}
@@ -103,9 +100,6 @@ func (s *Service) UpdateConsumerWith(ctx context.Context, req Request, ifMatch u
 			return nil, nil, Refuse(state.PreconditionFailed, "chancery consumer show "+r.Name, "the consumer is at revision %d, yours was made from %d", c.Rev, ifMatch)
 		}
 		if err := mayEditConsumer(v, req.Caller, append(r.Keys[:len(r.Keys):len(r.Keys)], c.Keys...)); err != nil {
-			return nil, nil, err
-		}
-		if err := checkProbeOptionsFormat(v, &r); err != nil {
 			return nil, nil, err
 		}
 		body.Consumer = r // a later plan starts from the request again

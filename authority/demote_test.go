@@ -19,7 +19,7 @@ import (
 func quorumRemains(*state.View, *lifecycle.Node) error { return nil }
 
 func TestDemoteNode(t *testing.T) {
-	f := buildWithFormat(t, command.Format8)
+	f := build(t)
 	demote := func(req authority.Request, name string) error {
 		_, err := f.service.DemoteNode(ctx, req, name, quorumRemains)
 		return err

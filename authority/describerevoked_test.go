@@ -53,59 +53,50 @@ func another(t *testing.T, pki *pkitest.PKI, l *pkitest.Leaf, n byte) command.Is
 		TBSHash: c.TBSHash, SPKIHash: c.SPKIHash, Subject: c.Subject, NotBefore: c.NotBefore, NotAfter: c.NotAfter, DeadlineAt: at.Add(lifecycle.Minute), Requester: c.Requester}
 }
 
-// TestCompromisedKeyIsRefused in clusters of both formats: where Apply would still accept it
-// the leader does not, and what came with it goes on.
+// TestCompromisedKeyIsRefused checks that the other certificates of the same announcement are accepted.
 func TestCompromisedKeyIsRefused(t *testing.T) {
-	for _, format := range []uint64{command.Format4 - 1, command.Format4} {
-		pki, s := buildPKIWithFormat(t, format)
-		stolen, good := pki.Issue(0, "a.test"), pki.Issue(0, "b.test")
-		peer := s.Peer(pki.Nodes[0], "192.0.2.1:1")
-		announce := func(items ...command.IssueItem) (codes []state.Code) {
-			t.Helper()
-			o, err := peer.IssueIntents(ctx, &command.IssueIntents{Node: pki.Nodes[0], Items: items})
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, g := range o.Groups {
-				codes = append(codes, g.Code)
-			}
-			return codes
+	pki, s := buildPKI(t)
+	stolen, good := pki.Issue(0, "a.test"), pki.Issue(0, "b.test")
+	peer := s.Peer(pki.Nodes[0], "192.0.2.1:1")
+	announce := func(items ...command.IssueItem) (codes []state.Code) {
+		t.Helper()
+		o, err := peer.IssueIntents(ctx, &command.IssueIntents{Node: pki.Nodes[0], Items: items})
+		if err != nil {
+			t.Fatal(err)
 		}
-		if got := announce(another(t, pki, stolen, 1)); !slices.Equal(got, []state.Code{""}) {
-			t.Errorf("format %d, before: %q", format, got)
+		for _, g := range o.Groups {
+			codes = append(codes, g.Code)
 		}
-		pki.Revoke(stolen.Serial(), lifecycle.KeyCompromise)
-		if got := announce(another(t, pki, good, 2), another(t, pki, stolen, 3), another(t, pki, good, 4)); !slices.Equal(got, []state.Code{"", state.KeyCompromised, ""}) {
-			t.Errorf("format %d: %q", format, got)
-		}
-		if got := announce(another(t, pki, stolen, 5)); !slices.Equal(got, []state.Code{state.KeyCompromised}) {
-			t.Errorf("format %d, alone: %q", format, got)
-		}
+		return codes
+	}
+	if got := announce(another(t, pki, stolen, 1)); !slices.Equal(got, []state.Code{""}) {
+		t.Errorf("before: %q", got)
+	}
+	pki.Revoke(stolen.Serial(), lifecycle.KeyCompromise)
+	if got := announce(another(t, pki, good, 2), another(t, pki, stolen, 3), another(t, pki, good, 4)); !slices.Equal(got, []state.Code{"", state.KeyCompromised, ""}) {
+		t.Errorf("%q", got)
+	}
+	if got := announce(another(t, pki, stolen, 5)); !slices.Equal(got, []state.Code{state.KeyCompromised}) {
+		t.Errorf("alone: %q", got)
 	}
 }
 
 // TestWithdrawnNamesTheKey: the answer to a compromise says what else the key is for.
 func TestWithdrawnNamesTheKey(t *testing.T) {
-	for _, format := range []uint64{command.Format4 - 1, command.Format4} {
-		pki, s := buildPKIWithFormat(t, format)
-		stolen := pki.Issue(0, "a.test")
-		it := another(t, pki, stolen, 1)
-		if _, err := s.Peer(pki.Nodes[0], "192.0.2.1:1").IssueIntents(ctx, &command.IssueIntents{Node: pki.Nodes[0], Items: []command.IssueItem{it}}); err != nil {
-			t.Fatal(err)
-		}
-		hash := fmt.Sprintf("%x", sha256.Sum256(stolen.Cert.RawSubjectPublicKeyInfo))
-		pki.Ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "a-host", Kind: lifecycle.Service, Certs: []string{hash}}})
-		pki.Revoke(stolen.Serial(), lifecycle.KeyCompromise)
-		done, err := s.DescribeRevoked(pki.Ledger.View(), []lifecycle.Serial{stolen.Serial()})
-		if err != nil || len(done) != 1 {
-			t.Fatalf("%+v, %v", done, err)
-		}
-		along, left := []lifecycle.Serial{it.Serial}, []lifecycle.Serial(nil)
-		if format < command.Format4 {
-			along, left = left, along
-		}
-		if w := done[0]; !slices.Equal(w.AlsoRevoked, along) || !slices.Equal(w.StillValid, left) || w.Principal != "a-host" {
-			t.Errorf("format %d: %+v", format, w)
-		}
+	pki, s := buildPKIWithFormat(t, command.Format9)
+	stolen := pki.Issue(0, "a.test")
+	it := another(t, pki, stolen, 1)
+	if _, err := s.Peer(pki.Nodes[0], "192.0.2.1:1").IssueIntents(ctx, &command.IssueIntents{Node: pki.Nodes[0], Items: []command.IssueItem{it}}); err != nil {
+		t.Fatal(err)
+	}
+	hash := fmt.Sprintf("%x", sha256.Sum256(stolen.Cert.RawSubjectPublicKeyInfo))
+	pki.Ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "a-host", Kind: lifecycle.Service, Certs: []string{hash}}})
+	pki.Revoke(stolen.Serial(), lifecycle.KeyCompromise)
+	done, err := s.DescribeRevoked(pki.Ledger.View(), []lifecycle.Serial{stolen.Serial()})
+	if err != nil || len(done) != 1 {
+		t.Fatalf("%+v, %v", done, err)
+	}
+	if w := done[0]; !slices.Equal(w.AlsoRevoked, []lifecycle.Serial{it.Serial}) || len(w.StillValid) > 0 || w.Principal != "a-host" {
+		t.Errorf("%+v", w)
 	}
 }

@@ -35,10 +35,6 @@ func (s *Service) DrainNode(ctx context.Context, req Request, name, reason strin
 	if err != nil {
 		return Result{}, s.confirmRefusal(ctx, lead, err)
 	}
-	if format := v.Cluster().Format; format < command.Format4 {
-		return Result{}, Refuse(state.FormatTooLow, "chancery node quarantine "+n.Name+", and --release afterwards",
-			"a drain needs format %d and the cluster is at %d: the format rises a day after the last node was upgraded", command.Format4, format)
-	}
 	if n.ID == s.ledger.NodeID() && !req.DryRun && hasOtherVoter(v, n) {
 		if err := s.members.TransferLeadership(ctx, ""); err != nil {
 			return Result{}, fmt.Errorf("let another node lead first: %w", err)

@@ -14,7 +14,7 @@ import (
 // checkHoldersAvailable rejects a new shared key if one of its holders cannot receive it now. The
 // key is dealt to all holders or to none, so it would only block its name until the timeout.
 func (s *Service) checkHoldersAvailable(ctx context.Context, v *state.View, c *command.CreateKey) error {
-	if c.Sharing == nil || c.Sharing.Provenance == lifecycle.Adopted || s.unavailable == nil || v.Cluster().Format < command.Format5 {
+	if c.Sharing == nil || c.Sharing.Provenance == lifecycle.Adopted || s.unavailable == nil {
 		return nil
 	}
 	unavailable := s.unavailable(ctx)

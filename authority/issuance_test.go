@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -191,22 +190,6 @@ func TestIssuanceIsBounded(t *testing.T) {
 			t.Errorf("an entry of %d parts has %d bytes: %v", n, len(raw), err)
 		}
 		left -= n
-		c.ledger.let <- nil
-	}
-	c.done.Wait()
-}
-
-// TestIssuanceBeforeTheFormat: until every member understands it what each node announces
-// and records has an entry of its own.
-func TestIssuanceBeforeTheFormat(t *testing.T) {
-	c := newCrowdAt(t, command.MinFormat(command.KindGatherIssuance)-1)
-	for i := range 3 {
-		c.peer(ctx, 0, c.signed(0, fmt.Sprintf("h%d.test", i)))
-	}
-	for range 3 {
-		c.proposed(command.KindRecordIssued)
-	}
-	for range 3 {
 		c.ledger.let <- nil
 	}
 	c.done.Wait()

@@ -225,9 +225,6 @@ func checkReplaces(v *state.View, is *lifecycle.Issuer, i *lifecycle.Instance, c
 	if len(scope.Changes(pki.ScopeOfTerms(&is.IssuerTerms))) == 0 || len(scope.Changes(pki.ScopeOf(cert))) == 0 {
 		return Refuse(state.Invalid, "", "it has a CA certificate until %s, and this one ends at %s", old.NotAfter, lifecycle.Instant(cert.NotAfter.UnixMilli()))
 	}
-	if v.Cluster().Format < command.Format7 {
-		return Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "a CA certificate that does not expire later than the current one requires format %d", command.Format7)
-	}
 	return nil
 }
 

@@ -31,14 +31,9 @@ func JoinProof(macKey [32]byte, clusterID string, n command.NodeRecord) []byte {
 	return append(joinMAC(macKey[:], joinMessage(clusterID, n)), signature...)
 }
 
-// Proof returns the proof with which node n joins. It omits the signature unless the token needs
-// one, because a leader of an older release would reject it.
+// Proof returns the proof with which node n joins.
 func (t JoinToken) Proof(n command.NodeRecord) []byte {
-	proof := JoinProof(JoinMACKey([16]byte(t.Secret)), t.Cluster, n)
-	if !t.Signs {
-		return proof[:sha256.Size]
-	}
-	return proof
+	return JoinProof(JoinMACKey([16]byte(t.Secret)), t.Cluster, n)
 }
 
 func joinMessage(clusterID string, n command.NodeRecord) []byte {

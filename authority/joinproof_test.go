@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 func (f *fixture) openJoinToken(t *testing.T) authority.JoinToken {
@@ -42,11 +43,11 @@ func TestStoredJoinTokenIsNotEnoughToJoin(t *testing.T) {
 
 func TestFormat4JoinTokenSurvivesUpgrade(t *testing.T) {
 	f := buildWithFormat(t, command.Format4)
-	token, record := f.openJoinToken(t), newcomer("node3")
-	if row := f.ledger.View().JoinToken(token.ID); row.PublicKey != nil || token.Signs || len(token.Proof(record)) != sha256.Size {
-		t.Errorf("a format 4 node cannot use this token: %+v", row)
-	}
-	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
+	secret := authority.JoinSecret{ID: "0011223344556677", Secret: [16]byte{1}, ExpiresAt: f.ledger.Clock().At().Add(lifecycle.Hour)}
+	key := authority.JoinMACKey(secret.Secret)
+	f.ledger.Must(t, &command.AddJoinToken{ID: secret.ID, MACKey: key[:], ExpiresAt: secret.ExpiresAt})
+	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
+	token, record := authority.NewJoinToken(f.ledger.View(), secret), newcomer("node3")
 	if _, err := f.service.Join(ctx, token.ID, record, token.Proof(record), ""); err != nil {
 		t.Error(err)
 	}

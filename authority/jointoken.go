@@ -31,8 +31,7 @@ type JoinToken struct {
 	Pins      []string          `json:"pins"`             // hex SHA-256 of CA certificates, DER
 	Adopts    bool              `json:"adopts,omitempty"` // the machine has the key store of a replaced node
 
-	// Signs is set if the proof needs a signature. An older release cannot join such a cluster, and
-	// quotes the field's name in its error.
+	// Signs is always set, because a node of 0.7.0 signs its proof only if it is.
 	Signs bool `json:"requires_newer_version,omitempty"`
 
 	// Anchor is set under signed_changes=required. The new node then accepts its first state only
@@ -42,7 +41,7 @@ type JoinToken struct {
 
 // NewJoinToken adds the members' addresses to a join secret.
 func NewJoinToken(v *state.View, j JoinSecret) JoinToken {
-	t := JoinToken{Cluster: v.Cluster().ID, ID: j.ID, Secret: j.Secret[:], ExpiresAt: j.ExpiresAt, Adopts: j.Adopts, Signs: j.Signs}
+	t := JoinToken{Cluster: v.Cluster().ID, ID: j.ID, Secret: j.Secret[:], ExpiresAt: j.ExpiresAt, Adopts: j.Adopts, Signs: true}
 	if t.Anchor = snapshot.AnchorOf(v); t.Anchor != nil {
 		t.Anchor.Admins = nil // a new epoch cancels the token
 	}

@@ -249,9 +249,7 @@ func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Res
 		if c.Sharing == nil && k.Sharing != nil && k.Sharing.EscrowKey == nil {
 			warnings = append(warnings, "the new version has no escrow, so a node that joins later cannot receive it")
 		}
-		if v.Cluster().Format >= command.Format4 { // older nodes do not know the field
-			c.Comment = req.Comment
-		}
+		c.Comment = req.Comment
 		return c, nil
 	})
 	r.Warnings = warnings

@@ -194,24 +194,22 @@ func TestSetPolicy(t *testing.T) {
 
 // TestRotationComment: why a key is rotated stands in the lifecycle log.
 func TestRotationComment(t *testing.T) {
-	for format, want := range map[uint64]string{command.Format4 - 1: "", command.Format4: "before the audit"} {
-		pki, s := buildPKIWithFormat(t, format)
-		req := as("admin")
-		req.Comment = "before the audit"
-		r, err := s.RotateKey(ctx, req, "corp", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		v, found := pki.Ledger.View(), ""
-		first, err := v.LeafAfter(r.Outcome.Index - 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := v.Leaves(first, func(_ uint64, l *state.Leaf, _ []byte) bool {
-			found = l.Kind + " " + l.Detail
-			return false
-		}); err != nil || found != "key.prepared "+want {
-			t.Errorf("format %d: %q, %v", format, found, err)
-		}
+	pki, s := buildPKI(t)
+	req := as("admin")
+	req.Comment = "before the audit"
+	r, err := s.RotateKey(ctx, req, "corp", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, found := pki.Ledger.View(), ""
+	first, err := v.LeafAfter(r.Outcome.Index - 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := v.Leaves(first, func(_ uint64, l *state.Leaf, _ []byte) bool {
+		found = l.Kind + " " + l.Detail
+		return false
+	}); err != nil || found != "key.prepared before the audit" {
+		t.Errorf("got %q, %v", found, err)
 	}
 }

@@ -16,22 +16,15 @@ func resolveRules(v *state.View, principal string, requested []lifecycle.Identit
 	if p := v.Principal(principal); p != nil {
 		stored = p.Identities
 	}
-	extendedFormat := v.Cluster().Format >= command.Format5
 	for _, rule := range requested {
 		switch {
 		case !rule.Extended, slices.ContainsFunc(stored, rule.Same):
 		case compose.StaysExact(stored, rule):
-			if extendedFormat {
-				warnings = append(warnings, fmt.Sprintf("rule '%s' keeps its exact matching, without patterns, lists, numbers or nested claims: to change that, ungrant it and grant it again", rule))
-			}
+			warnings = append(warnings, fmt.Sprintf("rule '%s' keeps its exact matching, without patterns, lists, numbers or nested claims: to change that, ungrant it and grant it again", rule))
 			rule = rule.Exact()
 		default:
 			if err := rule.CheckTypos(); err != nil {
 				return nil, nil, Refuse(state.Invalid, fmt.Sprintf("to match this text literally, write the rule as: %s", rule.Exact().Rule()), "%v", err)
-			}
-			if !extendedFormat && !rule.HasPattern() { // Apply rejects a pattern, and names the format
-				warnings = append(warnings, fmt.Sprintf("rule '%s' matches only top-level string claims, because the cluster is below state format %d", rule, command.Format5))
-				rule = rule.Exact()
 			}
 		}
 		if provider := v.IDP(rule.IDP); provider != nil && !slices.ContainsFunc(stored, rule.Same) && !lifecycle.IsMultiTenant(provider.Issuer) && !hasExactSubject(rule) {

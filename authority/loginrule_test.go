@@ -35,16 +35,15 @@ func TestUpgradeDoesNotWidenRules(t *testing.T) {
 		}
 	}
 
-	_, err := f.service.GrantPrincipal(ctx, as("admin"), record("ref=refs/tags/v*"))
-	code(t, err, "format_too_low")
-	_, err = f.service.AddPrincipal(ctx, as("admin"), record("exact ref=refs/tags/v*", "exact id=", "roles=Signer", "runner_id=7"), true)
-	check("storing the rules in format 4", err, false)
+	old := record("exact ref=refs/tags/v*", "exact id=", "exact roles=Signer", "exact runner_id=7")
+	old.Kind = lifecycle.Service
+	f.ledger.Must(t, &command.AddPrincipal{Principal: old, Replace: true})
 	stored := f.ledger.View().Principal("ci").Identities
-	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
+	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
 	check("the upgrade", nil, false)
 
 	same := record("ref=refs/tags/v*", "id=", "roles=Signer", "runner_id=7")
-	_, err = f.service.AddPrincipal(ctx, as("admin"), same, true)
+	_, err := f.service.AddPrincipal(ctx, as("admin"), same, true)
 	check("reapplying the rules", err, false)
 	result, err := f.service.GrantPrincipal(ctx, as("admin"), same)
 	check("granting them again", err, false)

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/access"
@@ -30,7 +29,7 @@ type JoinSecret struct {
 	Secret    [16]byte
 	ExpiresAt lifecycle.Instant
 	Adopts    bool // the new node has the key store of the node that it replaces
-	Signs     bool // the proof needs a signature
+	Signs     bool // has no effect, because every proof is signed
 }
 
 // CreateJoinToken makes a token with which one node can join. The secret is returned only
@@ -42,8 +41,7 @@ func (s *Service) CreateJoinToken(ctx context.Context, req Request, spec TokenSp
 	}
 	j := JoinSecret{ID: randomHex(8)}
 	rand.Read(j.Secret[:]) // never fails: crypto/rand ends the process instead
-	key := JoinMACKey(j.Secret)
-	public := compose.JoinPublicKey(key)
+	public := compose.JoinPublicKey(JoinMACKey(j.Secret))
 	if req.drewSecret() { // the client inserts its secret into the token
 		j.ID, j.Secret, public = req.Signature.TokenID, [16]byte{}, req.Signature.Verifier
 	}
@@ -53,13 +51,7 @@ func (s *Service) CreateJoinToken(ctx context.Context, req Request, spec TokenSp
 			return nil, nil, err
 		}
 		j.ExpiresAt, j.Adopts = req.SignedTime(s.Now().Add(ttl)), place.Adopts
-		add := &command.AddJoinToken{ID: j.ID, ExpiresAt: j.ExpiresAt, Place: place}
-		if j.Signs = v.Cluster().Format >= command.Format5; j.Signs {
-			add.PublicKey = public
-		} else {
-			add.MACKey = key[:]
-		}
-		return add, nil, nil
+		return &command.AddJoinToken{ID: j.ID, PublicKey: public, ExpiresAt: j.ExpiresAt, Place: place}, nil, nil
 	})
 	if err != nil || r.DryRun || r.Outcome.Replayed {
 		return r, JoinSecret{}, err
@@ -334,7 +326,7 @@ func (s *Service) checkBeforeServers(v *state.View, req Request, body command.Bo
 	if err := req.checkRead(v, body); err != nil {
 		return err
 	}
-	trial := &command.Command{Body: body, Header: s.headerOf(v, req, s.Now(), refs)}
+	trial := &command.Command{Body: body, Header: s.headerOf(req, s.Now(), refs)}
 	if o, _ := state.Preview(v, trial); !o.OK() {
 		return o.Err()
 	}
@@ -397,11 +389,6 @@ func (s *Service) SetSettingsAndKit(ctx context.Context, req Request, ifMatch ui
 		if warnings, err = retainAddedFields(v, req, addedSettings, command.Format5, c.Settings, &settings); err != nil {
 			return nil, nil, err
 		}
-		if settings.PublicURL != c.Settings.PublicURL || !slices.Equal(settings.PublicURLs, c.Settings.PublicURLs) {
-			if err := settings.CheckPublicURLs(); err != nil { // from format 4 on Apply requires it
-				return nil, nil, Refuse(state.Invalid, "chancery cluster show", "%v", err)
-			}
-		}
 		for _, w := range settings.Webhooks {
 			if err := webhook.Check(w); err != nil {
 				return nil, nil, Refuse(state.Invalid, "chancery cluster show", "%v", err)
@@ -412,10 +399,6 @@ func (s *Service) SetSettingsAndKit(ctx context.Context, req Request, ifMatch ui
 		if b := settings.Backup; b != nil {
 			if _, err := backup.ParseRecipients(b.Recipients); err != nil {
 				return nil, nil, Refuse(state.Invalid, "chancery cluster show", "backup: %v", err)
-			}
-			if c.Format < command.Format8 && slices.ContainsFunc(b.Recipients, backup.IsHardwareRecipient) { // older nodes would stop writing backups
-				return nil, nil, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format",
-					"a hardware key as backup recipient requires format %d and the cluster is at %d", command.Format8, c.Format)
 			}
 		}
 		return &command.SetSettings{Settings: settings, Kit: kit}, []command.RowRef{state.RefCluster(c)}, nil

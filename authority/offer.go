@@ -38,9 +38,6 @@ func (s *Service) checkKeyStores(v *state.View, k *command.CreateKey) (warnings 
 
 // requireAlgorithm is checkAlgorithm without tolerance: every node that has reported must offer it.
 func (s *Service) requireAlgorithm(v *state.View, k *command.CreateKey) error {
-	if k.Alg.IsMLDSA() && v.Cluster().Format < command.Format6 { // older nodes would be blamed on their key stores
-		return Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "%s requires format %d, and the cluster is at %d", k.Alg, command.Format6, v.Cluster().Format)
-	}
 	var unable []string
 	offered := s.offered()
 	for _, in := range k.Instances {

@@ -45,10 +45,6 @@ func (t TokenSpec) place(v *state.View) (p lifecycle.Place, err error) {
 		}
 		p = compose.Replacing(p, n.ID, command.NodeBaseOf(n), t.Adopt != "")
 	}
-	if format := v.Cluster().Format; p != (lifecycle.Place{}) && format < command.Format4 {
-		return p, Refuse(state.FormatTooLow, "remove the old node, let the new one join with a plain token, and promote it: chancery node remove, node token, node promote",
-			"such a token needs format %d and the cluster is at %d: the format rises a day after the last node was upgraded", command.Format4, format)
-	}
 	return p, nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // newcomer is a node with an identity and an address of its own.
@@ -79,12 +78,4 @@ func TestReplaceInOneCommand(t *testing.T) {
 	if err := f.enter(s, rec); err != nil {
 		t.Errorf("it did not hear the answer, and asks again: %v", err)
 	}
-}
-
-// TestPlaceBeforeTheFormat: members of the release could not read the entry.
-func TestPlaceBeforeTheFormat(t *testing.T) {
-	f := buildWithFormat(t, command.Format4-1)
-	_, _, err := f.service.CreateJoinToken(ctx, as("admin"), authority.TokenSpec{Replace: "node2"})
-	code(t, err, string(state.FormatTooLow))
-	f.token(authority.TokenSpec{})
 }

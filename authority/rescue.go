@@ -91,7 +91,7 @@ func (p *Peer) Rescue(ctx context.Context, ask RescueAsk) (out RescueState, err 
 	return out, err
 }
 
-// tryRescue counts the confirmations once. From format 5 on, it fails with a Conflict if a node or the
+// tryRescue counts the confirmations once. It fails with a Conflict if a node or the
 // settings change before the admin is created.
 func (p *Peer) tryRescue(ctx context.Context, ask RescueAsk) (RescueState, error) {
 	n, err := p.admit(ctx, "principal.rescue", p.id)

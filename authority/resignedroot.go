@@ -11,10 +11,6 @@ import (
 // planResignedRoot replaces the certificate of an imported root with one for the same key.
 func planResignedRoot(v *state.View, is *lifecycle.Issuer, ders [][]byte, now lifecycle.Instant) (command.Body, []command.RowRef, error) {
 	const resign = "re-sign it with openssl x509 -in ROOT.pem -CA ROOT.pem -CAkey ROOT.key -set_serial 0xROOT_SERIAL -days DAYS, or " + hint.ReplaceRoot
-	if format := v.Cluster().Format; format < command.Format6 {
-		return nil, nil, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format",
-			"replacing the certificate of an imported root requires format %d, and the cluster is at %d", command.Format6, format)
-	}
 	if len(ders) != 1 {
 		return nil, nil, Refuse(state.Invalid, resign, "the file must contain only the root's new certificate, but has %d certificates", len(ders))
 	}

@@ -45,10 +45,10 @@ func (s *Service) commit(ctx context.Context, v *state.View, cmd *command.Comman
 }
 
 // batchable returns the request in a command that may share a log entry, and nil for other
-// commands or while a member does not support such entries. A shared entry cannot record a person.
+// commands. A shared entry cannot record a person.
 func batchable(v *state.View, cmd *command.Command) *command.RevocationRequest {
 	c, ok := cmd.Body.(*command.RevokeCertificates)
-	if !ok || cmd.Header.Person != "" || v.Cluster().Format < command.MinFormat(command.KindGatherRevocations) {
+	if !ok || cmd.Header.Person != "" {
 		return nil
 	}
 	r := c.AsRequest(&cmd.Header)

@@ -188,13 +188,3 @@ func TestLostRevocations(t *testing.T) {
 		t.Error(third.err)
 	}
 }
-
-// TestRevocationsBeforeTheFormat: until every member understands shared entries each
-// revocation has its own.
-func TestRevocationsBeforeTheFormat(t *testing.T) {
-	pki, s := buildPKIWithFormat(t, command.MinFormat(command.KindGatherRevocations)-1)
-	r, err := s.RevokeCertificates(ctx, as("web-01"), "corp", []command.RevokeItem{{Serial: pki.Issue(0, "a.test").Serial(), Reason: lifecycle.Superseded}})
-	if err != nil || !r.Outcome.OK() {
-		t.Fatalf("%+v, %v", r, err)
-	}
-}

@@ -182,9 +182,6 @@ func (k keyRevoker) explainDenial(v *state.View, err error, reported []reportedC
 // but not if the request changes no certificate, or if only the presented file shows whose it is. A read
 // error must not prevent the revocation of a certificate, so only warnings reports it.
 func (k keyRevoker) plan(v *state.View, reported []reportedCertificate) (revocations []command.Revoke) {
-	if v.Cluster().Format < command.Format9 {
-		return nil
-	}
 	for _, c := range reported {
 		pair, own, _ := c.keyPair(v)
 		if pair != nil && own && !revokesKeyPair(revocations, pair.Key, pair.Version, pair.Node) {
@@ -227,7 +224,7 @@ func (k keyRevoker) unrevokedWarning(v *state.View, c reportedCertificate, pair 
 		return fmt.Sprintf("certificate %s has the public key of %s, but is not its own certificate, so this does not revoke that key; if its private key has leaked, run %s",
 			c.id.Serial, name, revoke)
 	}
-	return fmt.Sprintf("certificate %s belongs to %s, which is not revoked before the state format is raised: %s", c.id.Serial, name, revoke)
+	return fmt.Sprintf("certificate %s belongs to %s, which is not revoked yet: %s", c.id.Serial, name, revoke)
 }
 
 func unknownKeysWarning(err error) string {

@@ -169,9 +169,6 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 		if err != nil {
 			return nil, nil, err
 		}
-		if is.Kind == lifecycle.ExternalIssuer && v.Cluster().Format < command.Format6 {
-			return nil, nil, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "moving an external issuer requires format %d", command.Format6)
-		}
 		if pathLen <= is.PathLen {
 			next := "chancery issuer show " + parent
 			if pathLen > 0 {

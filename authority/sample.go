@@ -46,8 +46,5 @@ func (p *Peer) RecordSamples(ctx context.Context, c *command.RecordSamples) (sta
 	if err != nil {
 		return o, err
 	}
-	if p.signature == nil { // if the format is raised first, the entry must not be reported as forged
-		cmd.Header.Reads = append(cmd.Header.Reads, state.RefCluster(v.Cluster()))
-	}
 	return p.s.commitStatement(ctx, cmd)
 }

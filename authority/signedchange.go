@@ -49,12 +49,6 @@ func attachSignature(v *state.View, req Request, verb access.Verb, cmd *command.
 		return v.CheckSignatures(cmd).Err()
 	}
 	cluster := v.Cluster()
-	if cluster.Format < command.Format5 {
-		if req.Signature != nil || req.OffersSignature {
-			return Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "signed changes require format %d, and the cluster is at %d", command.Format5, cluster.Format)
-		}
-		return nil
-	}
 	requested, err := command.Requested(cmd.Body)
 	if err != nil {
 		return err
@@ -63,8 +57,8 @@ func attachSignature(v *state.View, req Request, verb access.Verb, cmd *command.
 		cmd.Header.Signatures = [][]byte{req.Signature.Armored}
 		cmd.Header.Reads = append(cmd.Header.Reads, v.BaseReads(requested)...)
 	}
-	if req.Signature == nil || cluster.Format < command.Format6 {
-		// signed_changes may change, and so may the format, which determines the base.
+	if req.Signature == nil {
+		// signed_changes may change.
 		cmd.Header.Reads = append(cmd.Header.Reads, state.RefCluster(cluster))
 	}
 	if err := cmd.Check(); err != nil {

@@ -13,8 +13,6 @@ import (
 
 // RevokeSources ends what was derived from compromised credentials or nodes. Every principal may
 // revoke its own tokens, unless it has used them to give access to others.
-//
-// In format 6, it may revoke only a part. The caller must check state.View.Format6Remainder.
 func (s *Service) RevokeSources(ctx context.Context, req Request, sources []lifecycle.Source) (Result, error) {
 	verb := access.TokenEdit
 	if affectsOnly(s.View(), req.Caller.Owner(), sources) {
@@ -39,14 +37,7 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 		if len(added) > 0 && !isAdmin && !affectsOnly(v, req.Caller.Owner(), added) {
 			return nil, nil, Refuse(state.Denied, "ask an admin of all keys to run this command", "a principal outside your team was given the key after its first report")
 		}
-		if v.Cluster().Format != command.Format6 {
-			body.Sources = slices.Concat(sources, added)
-			return body, nil, nil
-		}
-		if body.Sources = v.Format6Sources(sources); len(body.Sources) == 0 {
-			return nil, nil, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format; until then, specify a person by name",
-				"revoking %s without affecting others who share the credential or the name requires state format %d: nothing was revoked", sources[0], command.Format7)
-		}
+		body.Sources = slices.Concat(sources, added)
 		return body, nil, nil
 	})
 	if err != nil {

@@ -40,29 +40,10 @@ func authorizeTestNames(v *state.View, caller Caller, body command.Body) ([]comm
 	return v.TestGrantReads(body), nil
 }
 
-// checkProbeOptionsFormat names the options that need format 9, which the refusal of Apply does not.
-func checkProbeOptionsFormat(v *state.View, r *command.ConsumerRecord) error {
-	if r.TestIdentity == nil && !r.ClientsOnly && !r.NoProbe {
-		return nil
-	}
-	return requireFormat9(v, "--probe-as, --clients-only and --no-probe require")
-}
-
-func requireFormat9(v *state.View, whatRequires string) error {
-	if format := v.Cluster().Format; format < command.Format9 {
-		return Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format",
-			"%s format %d, and the cluster is at %d", whatRequires, command.Format9, format)
-	}
-	return nil
-}
-
 // checkProbeKey refuses a public key that the consumer's CAs would not certify. spki may be empty.
 func checkProbeKey(v *state.View, c *lifecycle.Consumer, spki []byte) error {
 	if len(spki) == 0 {
 		return nil
-	}
-	if err := requireFormat9(v, "--probe-key requires"); err != nil {
-		return err
 	}
 	public, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {

@@ -165,7 +165,7 @@ func (s *Service) Revoke(ctx context.Context, req Request, spec RevokeSpec) (Res
 			if err != nil {
 				return nil, nil, err
 			}
-			c.Node, c.KeepShared = n.ID, spec.KeepShared && v.Cluster().Format >= command.Format5
+			c.Node, c.KeepShared = n.ID, spec.KeepShared
 		}
 		// A revocation depends on no row, so no other change can delay it.
 		return c, nil, nil

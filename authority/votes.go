@@ -106,9 +106,7 @@ func (a *voteAssigner) giveVote(ctx context.Context, s *Service, v *state.View, 
 // proposeForVoters proposes a command of state.ClassVoters that was planned on v. If the nodes or
 // signed_changes have changed since, it fails with a Conflict.
 func (s *Service) proposeForVoters(ctx context.Context, v *state.View, cmd *command.Command) error {
-	if v.Cluster().Format >= command.Format5 {
-		cmd.Header.Reads = append(v.NodeReads(), state.RefCluster(v.Cluster()))
-	}
+	cmd.Header.Reads = append(v.NodeReads(), state.RefCluster(v.Cluster()))
 	if o := state.DryRun(s.View(), cmd); !o.OK() {
 		return o.Err()
 	}

@@ -36,7 +36,7 @@ type order struct {
 	NotAfter lifecycle.Instant `cbor:"8,keyasint,omitempty"` // 0 = the profile's default
 
 	// ReplacesUntracked is the client's "replaces" if the certificate has no row. RFC 9773 section 5
-	// requires that the order shows it. From Format 6 on, because earlier releases cannot read it.
+	// requires that the order shows it.
 	ReplacesUntracked string `cbor:"9,keyasint,omitempty"`
 }
 

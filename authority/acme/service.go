@@ -160,7 +160,7 @@ func (d *Service) NewOrder(ctx context.Context, m Message) (*Order, error) {
 		if o.Replaces, err = d.checkReplaces(s, in.Replaces, o.Names); err != nil {
 			return nil, err
 		}
-		if o.Replaces == nil && d.Ledger.View().Cluster().Format >= command.Format6 {
+		if o.Replaces == nil {
 			o.ReplacesUntracked = in.Replaces
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/issuing"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -12,9 +11,6 @@ import (
 func (d *Service) parseNotAfter(o *order, text string) (lifecycle.Instant, error) {
 	if text == "" {
 		return 0, nil
-	}
-	if d.Ledger.View().Cluster().Format < command.Format5 { // older nodes cannot read such an order
-		return 0, refuse(Malformed, "notAfter requires state format %d: omit it, or upgrade every node and run chancery cluster raise-format", command.Format5)
 	}
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {

@@ -22,7 +22,7 @@ const (
 
 // Archive does everything that is due on the leader.
 func (s *Service) Archive(ctx context.Context) error {
-	if c := s.Ledger.View().Cluster(); c == nil || c.Format < command.Format5 {
+	if s.Ledger.View().Cluster() == nil {
 		return nil
 	}
 	var err error

@@ -52,7 +52,6 @@ type Receipt struct {
 
 	Digest       string              // of the recorded set
 	RevokedRoots []*lifecycle.CACert // that the instance must remove from its trust store
-	ListsIgnored bool                // the state format is too low to record its KRL or CRLs
 }
 
 // Confirm checks and records a statement, on the leader. It checks the digest and the
@@ -117,7 +116,7 @@ func (s *Service) confirm(ctx context.Context, v *state.View, st *Statement) (*R
 	if st.Probe.isPending() { // a rotation must wait for the service's response to the new key
 		item.Proven = nil
 	}
-	if v.Cluster().Format >= command.Format7 && !sameEvidence(report, new(lifecycle.VerifierReport)) {
+	if !sameEvidence(report, new(lifecycle.VerifierReport)) {
 		item.Report = report
 		if err := report.Check(); err != nil { // it would make the log refuse the whole batch
 			return nil, authority.Refuse(state.Invalid, "", "%v", err)
@@ -237,7 +236,6 @@ func (s *Service) addsEvidence(v *state.View, con *lifecycle.Consumer, set *comm
 func (s *Service) receipt(v *state.View, con *lifecycle.Consumer, st *Statement, set *command.LoadedSet, news bool) (*Receipt, error) {
 	r := &Receipt{Recorded: news, UnprovenAlgorithm: unprovenAlgorithm(v, con, st.Key, st.Instance, s.now())}
 	r.Digest, r.RevokedRoots = set.Digest, revokedRoots(v, st.Key, st.CRLs)
-	r.ListsIgnored = (st.KRLVersion != nil || st.CRLs != nil) && v.Cluster().Format < command.Format7
 	r.Have, r.Expect = s.counts.of(v, con, st.Key, set.Digest, s.now()), con.Expect
 	if row := v.Confirmation(con.Name, st.Key, st.Instance); row != nil {
 		r.Proven, r.ExpiresAt = row.Proven, row.ExpiresAt

@@ -38,11 +38,8 @@ func (p *Probe) isPending() bool {
 	return p != nil && slices.ContainsFunc(p.Endpoints, func(e Endpoint) bool { return e.Pending })
 }
 
-func checkEndpoints(v *state.View, endpoints []Endpoint) error {
+func checkEndpoints(endpoints []Endpoint) error {
 	invalid := func(format string, args ...any) error { return authority.Refuse(state.Invalid, "", format, args...) }
-	if v.Cluster().Format < command.Format9 {
-		return authority.Refuse(state.FormatTooLow, "finish the upgrade: chancery status", "the cluster cannot record the endpoints of a probe yet")
-	}
 	if len(endpoints) > lifecycle.MaxEndpoints {
 		return invalid("a probe can report at most %d endpoints", lifecycle.MaxEndpoints)
 	}

@@ -27,7 +27,6 @@ const maxLoadedSets = 256
 func (l *loadedSets) of(v *state.View, key lifecycle.KeyID, kids []string) (*command.LoadedSet, error) {
 	h := sha256.New()
 	_, _ = h.Write(binary.BigEndian.AppendUint64(nil, v.Position().Epoch)) // a hash takes everything
-	_, _ = h.Write(binary.BigEndian.AppendUint64(nil, v.Cluster().Format)) // see publish.X5T
 	for _, s := range append([]string{string(key)}, kids...) {
 		_, _ = h.Write(append([]byte(s), 0)) // likewise
 	}

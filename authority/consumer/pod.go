@@ -61,8 +61,6 @@ func (s *Service) endReport(ctx context.Context, v *state.View, name command.Con
 	case !con.Ephemeral:
 		return authority.Refuse(state.IllegalTransition, "chancery consumer register "+con.Name+" --replace --ephemeral",
 			"consumer %s is not ephemeral, so its machines cannot end their reports", con.Name)
-	case v.Cluster().Format < command.Format8:
-		return authority.Refuse(state.FormatTooLow, "finish the upgrade: chancery status", "the cluster cannot end reports yet")
 	case row == nil || row.LapsedAt != 0:
 		return nil
 	}

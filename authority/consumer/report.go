@@ -29,12 +29,10 @@ func checkReport(v *state.View, st *Statement) error {
 	case st.KRLVersion != nil && v.Key(st.Key).Purpose != lifecycle.ForSSH:
 		return invalid("%s is not an SSH CA, so it has no KRL", st.Key)
 	case p == nil:
-	case v.Cluster().Format < command.Format7:
-		return authority.Refuse(state.FormatTooLow, "finish the upgrade: chancery status", "the cluster cannot record probes yet")
 	case p.longestList() > lifecycle.MaxReportItems:
 		return invalid("a probe can report at most %d samples and controls", lifecycle.MaxReportItems)
 	case p.hasEndpoints():
-		return checkEndpoints(v, p.Endpoints)
+		return checkEndpoints(p.Endpoints)
 	}
 	return nil
 }
@@ -55,7 +53,7 @@ func (s *Service) files(v *state.View, st *Statement, previous *lifecycle.Verifi
 	}
 	if st.NoFiles {
 		// A machine that retracts its files must stay in the reports on sibling CAs.
-		retractsCRLs := previous.Files == lifecycle.CRLFiles && v.Cluster().Format >= command.Format8
+		retractsCRLs := previous.Files == lifecycle.CRLFiles
 		r = &lifecycle.VerifierReport{Files: lifecycle.NoFiles, CoversSiblings: previous.CoversSiblings || retractsCRLs}
 		proven = slices.DeleteFunc(slices.Clone(loadedSet(st.Key, published).KIDs), func(kid string) bool { return !st.Probe.accepts(kid) })
 		kept := s.undecidedKIDs(v, st, loadedSet(st.Key, published).KIDs)

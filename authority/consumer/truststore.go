@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/publish"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -136,7 +135,7 @@ func (c *chainCheck) listedBy(kid string, parent, cert *lifecycle.CertFacts) boo
 
 // report describes the trust store for a consumer of key.
 func (c *chainCheck) report(key lifecycle.KeyID) *lifecycle.VerifierReport {
-	r := &lifecycle.VerifierReport{Files: lifecycle.CRLFiles}
+	r := &lifecycle.VerifierReport{Files: lifecycle.CRLFiles, CoversSiblings: true}
 	cas := slices.DeleteFunc(relatedCAs(c.view, key), c.hasExpired)
 	if len(cas) > lifecycle.MaxReportItems { // old CAs must not displace those of today's revocations
 		slices.SortStableFunc(cas, func(a, b *lifecycle.CACert) int { return cmp.Compare(c.trustedUntil(b), c.trustedUntil(a)) })
@@ -150,11 +149,8 @@ func (c *chainCheck) report(key lifecycle.KeyID) *lifecycle.VerifierReport {
 			r.RejectedCAs = append(r.RejectedCAs, ca.KID)
 		}
 	}
-	r.CoversSiblings = c.view.Cluster().Format >= command.Format8
-	if r.CoversSiblings {
-		rejected := c.rejectedSiblings(key, cas)
-		r.RejectedCAs = append(r.RejectedCAs, rejected[:min(len(rejected), lifecycle.MaxReportItems-len(r.RejectedCAs))]...)
-	}
+	rejected := c.rejectedSiblings(key, cas)
+	r.RejectedCAs = append(r.RejectedCAs, rejected[:min(len(rejected), lifecycle.MaxReportItems-len(r.RejectedCAs))]...)
 	return r
 }
 

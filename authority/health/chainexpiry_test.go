@@ -15,7 +15,6 @@ import (
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -217,23 +216,5 @@ func TestOutsideRootHintNamesTheIssuer(t *testing.T) {
 	}
 	if found := w.findings("chain_expiring"); !slices.ContainsFunc(found, hasHint) {
 		t.Errorf("no finding says how to import the re-signed root: %+v", found)
-	}
-}
-
-func TestShorterCertificateSetsADeadlineUntilFormat9(t *testing.T) {
-	w := newWorld(t)
-	w.Ledger = ledgertest.New(t)
-	w.nodes = ledgertest.GenesisIn(t, w.Ledger, command.Format8, "node1", "node2", "node3")
-	o := newOutsideChain(w)
-	o.certify("a", 3000, 1825)
-	cert := o.issue(300 * lifecycle.Day)
-	o.pass(time.Hour)
-	o.certify("b", 3000, 10)
-	if d := o.validity().Deadline(cert); d == nil || d.At != o.ca().NotAfter || !strings.Contains(d.String(), "raise-format") {
-		t.Errorf("in format 8, got the deadline %v, want the expiry of the newest CA certificate", d)
-	}
-	o.do(&command.RaiseFormat{Format: command.Format9})
-	if d := o.validity().Deadline(cert); d != nil {
-		t.Errorf("in format 9, got the deadline %v", d)
 	}
 }

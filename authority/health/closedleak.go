@@ -3,7 +3,6 @@ package health
 import (
 	"slices"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -49,7 +48,7 @@ func (c Cluster) LeakVerifiers(key lifecycle.KeyID) []state.Verifier {
 
 func (c Cluster) leaksPredateFormat8(key lifecycle.KeyID) bool {
 	cluster := c.View.Cluster()
-	return cluster.Format < command.Format8 || !slices.ContainsFunc(c.View.KeyRevocations(key), func(r state.KeyRevocation) bool {
+	return !slices.ContainsFunc(c.View.KeyRevocations(key), func(r state.KeyRevocation) bool {
 		return r.Record.Reason.IsCompromise() && r.At > cluster.Format8At
 	})
 }
@@ -65,7 +64,7 @@ func (c Cluster) reportCovers(m state.Verifier, leak state.Revoked) bool {
 
 func (c Cluster) leaksPredateFormat7(key lifecycle.KeyID) bool {
 	cluster := c.View.Cluster()
-	return cluster.Format < command.Format7 || !slices.ContainsFunc(c.View.KeyRevocations(key), func(r state.KeyRevocation) bool {
+	return !slices.ContainsFunc(c.View.KeyRevocations(key), func(r state.KeyRevocation) bool {
 		return r.Record.Reason.IsCompromise() && r.Record.Index >= cluster.Format7Index
 	})
 }

@@ -39,7 +39,6 @@ func TestUpgradeDoesNotReopenALeak(t *testing.T) {
 		steps   []step
 		problem bool
 	}{
-		"deleted pod":           {[]step{register, loads, expire, leak, drops}, false},
 		"deleted pod, raised":   {[]step{register, loads, expire, leak, drops, raise}, false},
 		"registered later":      {[]step{leak, register, raise}, false},
 		"leak after the raise":  {[]step{register, loads, expire, raise, leak, drops}, true},
@@ -62,6 +61,10 @@ func TestUpgradeDoesNotReopenALeak(t *testing.T) {
 			for _, do := range c.steps {
 				w.pass(time.Second)
 				do(w)
+			}
+			if w.View().Cluster().Format < command.MaxFormat {
+				w.pass(time.Second)
+				raise(w)
 			}
 			isLeak := func(f health.Finding) bool { return f.Code == "leaked_key_trusted" }
 			problem, notice := slices.ContainsFunc(w.input().Findings(), isLeak), slices.ContainsFunc(w.input().Notices(), isLeak)

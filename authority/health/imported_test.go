@@ -20,7 +20,7 @@ func adoptRoot(t *testing.T, crlEntries uint64) *keyFixture {
 	key := command.CreateKey{Name: "rel", Purpose: lifecycle.ForCertificate, Alg: lifecycle.ES256, Custody: lifecycle.Shared, Owner: "o", Reason: "r",
 		Policy:  lifecycle.DefaultPolicy(lifecycle.ForCertificate, lifecycle.ES256),
 		Sharing: &command.Sharing{Provenance: lifecycle.Adopted, Object: "pkcs11:object=old", SPKI: spki, KID: root.KID, Chain: [][]byte{root.Cert.Raw}}}
-	for _, node := range ledgertest.GenesisIn(t, f.Ledger, command.Format5, "node1", "node2") {
+	for _, node := range ledgertest.GenesisIn(t, f.Ledger, command.Format9, "node1", "node2") {
 		key.Instances = append(key.Instances, command.Intent{Node: node, CKAID: ledgertest.CKAID(string(node))})
 	}
 	f.Must(t, &command.CreateIssuer{Key: key, Of: lifecycle.RootIssuer, Terms: lifecycle.DefaultIssuerTerms(lifecycle.RootIssuer, "old"),

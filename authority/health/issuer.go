@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -24,7 +23,7 @@ func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 			continue
 		}
 		if d := validity.failedLink(ca); d != nil && dependents.hasUnrenewed(validity, ca, chainHasFailed) {
-			problems = append(problems, unverifiable(ca, d, c.failedChainHint(ca, d)))
+			problems = append(problems, unverifiable(ca, d, c.reissueHint(d.CA)))
 		} else {
 			problems = append(problems, validity.originalChainProblems(ca, dependents)...)
 		}
@@ -45,15 +44,6 @@ func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 		}
 	}
 	return problems
-}
-
-// failedChainHint returns what to do about the certificates of ca, whose current chain has failed.
-func (c Cluster) failedChainHint(ca *lifecycle.CACert, d *Deadline) string {
-	if slices.ContainsFunc(Chain(c.View, ca), c.awaitsFormat9) {
-		return alternatives(c.reissueHint(d.CA), "to continue the CRLs and OCSP responses for those with an earlier chain, "+
-			"upgrade every node and run chancery cluster raise-format")
-	}
-	return c.reissueHint(d.CA)
 }
 
 func unverifiable(ca *lifecycle.CACert, d *Deadline, hint string) Problem {

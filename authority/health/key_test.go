@@ -23,7 +23,7 @@ type keyFixture struct {
 
 func newKeyFixture(t *testing.T, custody lifecycle.Custody, escrow []byte) *keyFixture {
 	f := &keyFixture{Ledger: ledgertest.New(t), t: t, outages: health.Outages{}}
-	f.nodes = ledgertest.GenesisIn(t, f.Ledger, command.Format5, "node1", "node2", "node3")
+	f.nodes = ledgertest.GenesisIn(t, f.Ledger, command.Format9, "node1", "node2", "node3")
 	create := &command.CreateKey{Name: "rel", Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: custody, Owner: "o", Reason: "r",
 		Policy: lifecycle.DefaultPolicy(lifecycle.ForArtifact, lifecycle.ES256)}
 	holders := f.nodes[2:]

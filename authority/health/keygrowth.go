@@ -69,10 +69,6 @@ func (c Cluster) growthLimits(k *lifecycle.Key) []growthLimit {
 	kids.max = command.KIDLimit(c.View.Cluster().Format)
 	kids.effect = "consumers cannot confirm a rotation"
 	kids.harmless = len(consumers) == 0
-	if kids.max < command.KIDLimit(command.MaxFormat) {
-		kids.harmless = kids.harmless || kids.used <= kids.max // the upgrade alone must not fail a check
-		kids.hint = "finish the upgrade, which raises this limit: chancery cluster raise-format"
-	}
 	return append(limits, kids)
 }
 

@@ -2,7 +2,6 @@ package health_test
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/health"
@@ -37,16 +36,16 @@ func eraseWithoutSamples(w *world) {
 func TestNearLimitBecomesAProblem(t *testing.T) {
 	w := newWorld(t)
 	w.Ledger = ledgertest.New(t)
-	w.nodes = ledgertest.GenesisIn(t, w.Ledger, command.Format7, "node1", "node2", "node3")
+	w.nodes = ledgertest.GenesisIn(t, w.Ledger, command.Format7, "node1", "node2", "node3") // its limit is small enough to reach
 	w.activeKey(0, 1, 2)
 	w.registerConsumer(lifecycle.Required)
 	nearLimit := func(f health.Finding) bool {
-		return f.Code == "key_near_limit" && strings.Contains(f.Hint, "raise-format")
+		return f.Code == "key_near_limit"
 	}
 	for _, want := range []struct {
 		versions        uint64
 		notice, problem bool
-	}{{42, false, false}, {43, true, false}, {85, true, false}, {86, false, true}} {
+	}{{42, false, false}, {43, true, false}, {76, true, false}, {77, false, true}} {
 		w.rotateTo(want.versions)
 		notice, problem := slices.ContainsFunc(w.input().Notices(), nearLimit), slices.ContainsFunc(w.input().Findings(), nearLimit)
 		if notice != want.notice || problem != want.problem {

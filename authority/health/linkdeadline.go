@@ -66,9 +66,6 @@ func (v *Validity) linkDeadline(link state.CALink) *Deadline {
 		revokedAt = min(r.At, cmp.Or(revokedAt, r.At))
 	}
 	d := c.deadline(ca, revokedAt)
-	if d != nil && d.Cause == CRLOverdue && c.awaitsFormat9(ca) {
-		d = nil // revocationDataEnd has the cause
-	}
 	switch {
 	case revokedAt != 0:
 	case !v.permanent:
@@ -118,12 +115,7 @@ func (v *Validity) revocationDataEnd(link state.CALink) *Deadline {
 			return nil
 		}
 	}
-	return &Deadline{At: until, Since: ca.NotBefore, Cause: CAExpired, CA: ca, needsFormat9: cutShort && until < c.View.LastCAExpiry(ca)}
-}
-
-// awaitsFormat9 reports whether a CA key has stopped its CRLs and OCSP only because the format is too low.
-func (c Cluster) awaitsFormat9(ca *lifecycle.CACert) bool {
-	return c.View.RevocationDataUntil(ca) < c.Now && c.Now <= c.View.LastCAExpiry(ca)
+	return &Deadline{At: until, Since: ca.NotBefore, Cause: CAExpired, CA: ca}
 }
 
 // newestRoot returns the root of a link, or that of the current link if it has the same key.

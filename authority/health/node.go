@@ -65,7 +65,7 @@ type NodeHealth struct {
 	Silent     bool     // it has not responded to this node, even if it is still listed as the leader
 	Relayed    bool     // this report is current, but another node had to fetch it
 	LeaderLost bool     // the leader has not heard it for some seconds
-	Network    *Network // nil if the report is not current, or predates format 9
+	Network    *Network // nil if the report is not current
 	// SigningAge is the age of the report if the node had a usable lease, which means that it was
 	// neither starting nor stopping.
 	SigningAge *time.Duration

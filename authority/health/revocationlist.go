@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -52,6 +51,7 @@ type listSlot struct {
 // earlier ones, so an entry is omitted if a later, permanent one of the same severity lasts as long.
 type revocationList struct {
 	epoch, logSize uint64
+	format         uint64              // of the state that it was read from
 	lasting        bool                // CertTally.Lasting, on which the expiry of the entries depends
 	revokedIndex   uint64              // the last change that it includes; 0 if it was not read yet
 	entries        []listedCertificate // newest first; replaced, never modified
@@ -124,8 +124,10 @@ func (lists *RevocationLists) read(c Cluster, kid string, whyUntestable func([]b
 	position, tally := c.View.Position(), c.View.CertTally(kid)
 	list := slot.list
 	recovered := list.epoch != position.Epoch // a recovery may have lost entries, and reuses their indexes
-	if recovered || list.lasting != tally.Lasting {
-		list = revocationList{epoch: position.Epoch, lasting: tally.Lasting}
+	// A node that catches up may replay entries from before format 7, which did not log every change.
+	format := c.View.Cluster().Format
+	if recovered || list.format != format || list.lasting != tally.Lasting {
+		list = revocationList{epoch: position.Epoch, format: format, lasting: tally.Lasting}
 	}
 	if tally.LastRealChange() > list.revokedIndex {
 		reader := listReader{view: c.View, tally: tally, now: min(c.Now, c.View.Clock()), whyUntestable: whyUntestable, list: list}
@@ -165,8 +167,7 @@ func (r *listReader) update() error {
 // changesInLog returns the certificates that were revoked or released since the last update. Some tracked
 // ones may belong to other CA keys. complete is false if the whole list must be read, or that is cheaper.
 func (r *listReader) changesInLog() (tracked []lifecycle.Serial, untracked []lifecycle.RawSerial, complete bool) {
-	logsEveryChange := r.view.Cluster().Format >= command.Format7
-	if r.list.revokedIndex == 0 || !logsEveryChange || r.view.Position().LogSize > r.list.logSize+r.tally.OnCRL {
+	if r.list.revokedIndex == 0 || r.view.Position().LogSize > r.list.logSize+r.tally.OnCRL {
 		return nil, nil, false
 	}
 	err := r.view.Leaves(r.list.logSize, func(_ uint64, l *state.Leaf, _ []byte) bool {
@@ -209,7 +210,7 @@ func (r *listReader) readChanges(tracked []lifecycle.Serial, untracked []lifecyc
 }
 
 func (r *listReader) readAll() error {
-	r.list = revocationList{epoch: r.list.epoch, lasting: r.list.lasting}
+	r.list = revocationList{epoch: r.list.epoch, format: r.list.format, lasting: r.list.lasting}
 	var tracked []lifecycle.Serial
 	_, err := r.view.EachRevoked(r.tally.KID, func(e state.RevokedEntry) bool {
 		if r.now <= max(e.NotAfter, r.banMattersUntil()) || r.tally.Lasting {

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -25,14 +24,14 @@ type importedNames struct {
 
 // importedNames parses all imported certificates, unless none was added since the last call.
 func (c *ArchiveCache) importedNames(v *state.View) (*importedNames, error) {
-	cas, version := v.ImportedCAs(), fmt.Sprintln(v.Position().Epoch)
+	// Imports before format 6 left ImportedIndex unchanged, and a node that catches up may replay some.
+	cas, version := v.ImportedCAs(), fmt.Sprintln(v.Position().Epoch, v.Cluster().Format)
 	for _, ca := range cas {
 		version += fmt.Sprintln(ca.KID, v.CertTally(ca.KID).ImportedIndex)
 	}
 	c.importedMu.Lock()
 	defer c.importedMu.Unlock()
-	recordsImports := v.Cluster().Format >= command.Format6
-	if c.imported != nil && c.imported.version == version && recordsImports {
+	if c.imported != nil && c.imported.version == version {
 		return c.imported, nil
 	}
 	names := &importedNames{version: version, ids: map[string][]lifecycle.UntrackedID{}}

@@ -37,7 +37,6 @@ type Deadline struct {
 	parent  string // the subject of the external CA above CA whose CRL has expired
 	limit   string // what the certificate exceeds
 
-	needsFormat9 bool // the link is valid for longer, but CA then signs no CRLs or OCSP responses
 }
 
 // earlier returns the earlier deadline, or a if they are equal. Either may be nil.
@@ -62,9 +61,6 @@ func (d *Deadline) describeCause() string {
 		return fmt.Sprintf("CA %q was revoked", d.CA.Subject)
 	case d.Cause == CAWithdrawn:
 		return fmt.Sprintf("CA %q was withdrawn from the trust set", d.CA.Subject)
-	case d.needsFormat9:
-		return fmt.Sprintf("CA %q signs CRLs and OCSP responses only until %s, when its newest certificate expires, "+
-			"unless an admin upgrades every node and runs chancery cluster raise-format", d.CA.Subject, d.At)
 	case d.Cause == CAExpired:
 		return fmt.Sprintf("the chain of CA %q is valid only until %s", d.CA.Subject, d.At)
 	case d.Cause == CALimits:

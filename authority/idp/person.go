@@ -5,9 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // identifyPerson applies the rules for ID tokens to a token of a provider with single sign-on, and
@@ -33,14 +31,6 @@ func (t *token) identifyPerson(audiences []string) (err error) {
 	}
 	t.sub = lifecycle.NewPersonSub(p.Name, t.claims.Text("sub"))
 	return nil
-}
-
-// recordedSub returns sub, or "" while older nodes could not read it in an entry.
-func recordedSub(v *state.View, sub lifecycle.PersonSub) lifecycle.PersonSub {
-	if v.Cluster().Format < command.Format7 {
-		return ""
-	}
-	return sub
 }
 
 // AmbiguousError is returned if a person's token matches several principals and the request selects

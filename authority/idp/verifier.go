@@ -89,7 +89,7 @@ func (r *Verifier) identify(v *state.View, compact, principal string, byRole boo
 	}
 	at := v.Position()
 	who := &Identified{Principal: p.Name, Person: t.person, Token: t.text, Claims: t.claims, key: t.key, size: len(compact), times: t.times, epoch: at.Epoch, sub: t.sub,
-		Admission: lifecycle.Admission{Index: at.Index, IDP: t.idp.Name, ExpiresAt: t.ends, PersonSub: recordedSub(v, t.sub)}}
+		Admission: lifecycle.Admission{Index: at.Index, IDP: t.idp.Name, ExpiresAt: t.ends, PersonSub: t.sub}}
 	for _, rule := range slices.Backward(p.Identities) {
 		if rule.IDP == t.idp.Name && rule.MatchesToken(t.claims) && !rule.LacksTenant(t.idp.Issuer) {
 			who.Rule = rule.Source()
@@ -133,7 +133,7 @@ func (r *Verifier) trusts(v *state.View, provider string, key lifecycle.IDPKey) 
 func (i *Identified) holds(v *state.View) bool {
 	p := v.Principal(i.Principal)
 	return p != nil && p.RevokedAt == 0 && v.Position().Epoch == i.epoch && v.Admits(i.Principal, i.Admission) &&
-		i.Admission.PersonSub == recordedSub(v, i.sub) && !v.PersonRevokedSince(i.Person, i.Admission) &&
+		i.Admission.PersonSub == i.sub && !v.PersonRevokedSince(i.Person, i.Admission) &&
 		!v.ProviderKeyBlocked(v.IDP(i.Admission.IDP), i.key)
 }
 

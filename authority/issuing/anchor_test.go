@@ -122,7 +122,7 @@ func TestRevokedSubordinateStopsAfterItsImport(t *testing.T) {
 		c.wantIssuance("after its import", "mesh", state.OK)
 		must(c.revoke("ada", lifecycle.Superseded, mesh.Cert))
 		if format == command.Format6 {
-			c.log.Must(t, &command.RaiseFormat{Format: command.Format7})
+			c.log.Must(t, &command.RaiseFormat{Format: command.Format9})
 		}
 		c.wantIssuance("after its revocation", "mesh", state.KeyRevoked)
 		c.wantIssuance("after the revocation of mesh", "low", state.KeyRevoked)
@@ -149,7 +149,7 @@ func TestRaiseAppliesEarlierRevocationOfSubordinate(t *testing.T) {
 	if anchor := c.ca("low").Anchor; anchor != nil {
 		t.Fatalf("format 6 stored the anchor %+v", anchor)
 	}
-	c.log.Must(t, &command.RaiseFormat{Format: command.Format7})
+	c.log.Must(t, &command.RaiseFormat{Format: command.Format9})
 	c.wantIssuance("after the raise", "low", state.KeyRevoked)
 	c.wantIssuance("after the raise", "sibling", state.OK)
 }

@@ -22,13 +22,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// inBothFormats runs a test before and after the raise to format 8.
-func inBothFormats(t *testing.T, test func(t *testing.T, format uint64)) {
-	for _, format := range []uint64{command.Format7, command.Format8} {
-		t.Run(fmt.Sprint("format", format), func(t *testing.T) { test(t, format) })
-	}
-}
-
 // statusOf returns the word that cert status prints.
 func (c *cluster) statusOf(certs chain) string {
 	serial, _ := lifecycle.SerialOf(certs[0].SerialNumber.Bytes())
@@ -52,23 +45,19 @@ func (c *cluster) recertify(name string, ca, parent *pkitest.CA) *pkitest.CA {
 }
 
 func TestStolenSubordinateReachesItsParentsCRL(t *testing.T) {
-	inBothFormats(t, func(t *testing.T, format uint64) {
-		c := newClusterInFormat(t, format)
-		c.createIssuer("root", "", lifecycle.Shared, 2)
-		c.importCA("mesh", c.subordinate("root", "mesh", true), nil)
-		issued := c.issue(c.live(), "mesh")
-		c.log.Must(t, &command.Revoke{Key: "mesh", Reason: lifecycle.KeyCompromise})
-		c.run(3)
-		c.verify(issued, "root", revoked)
-	})
+	c := newCluster(t)
+	c.createIssuer("root", "", lifecycle.Shared, 2)
+	c.importCA("mesh", c.subordinate("root", "mesh", true), nil)
+	issued := c.issue(c.live(), "mesh")
+	c.log.Must(t, &command.Revoke{Key: "mesh", Reason: lifecycle.KeyCompromise})
+	c.run(3)
+	c.verify(issued, "root", revoked)
 }
 
 func TestDistrustedRootKeyPairStopsIssuance(t *testing.T) {
-	inBothFormats(t, func(t *testing.T, format uint64) {
-		c := newFourLevels(t, format)
-		c.log.Must(t, &command.Revoke{Key: "root", Node: c.ca("root").Node, Reason: lifecycle.Superseded, Distrust: true})
-		c.wantIssuance("below the distrusted root", "low", state.KeyRevoked)
-	})
+	c := newFourLevels(t, command.MaxFormat)
+	c.log.Must(t, &command.Revoke{Key: "root", Node: c.ca("root").Node, Reason: lifecycle.Superseded, Distrust: true})
+	c.wantIssuance("below the distrusted root", "low", state.KeyRevoked)
 }
 
 func TestCompromiseThroughCrossCertificate(t *testing.T) {
@@ -135,6 +124,7 @@ func TestRevocationAfterMoveWarnsOfUnknownCertificates(t *testing.T) {
 	c.createIssuer("new", "", lifecycle.Shared, 1)
 	c.createIssuer("native", "new", lifecycle.Shared, 0)
 	c.move("sub", "new", 0)
+	c.log.Must(t, &command.RaiseFormat{Format: command.Format9})
 	warns := func(key string) bool {
 		result := must(c.Revoke(t.Context(), c.as("ada"), authority.RevokeSpec{Key: key, Reason: "keyCompromise"}))
 		return strings.Contains(strings.Join(result.Warnings, "\n"), "signed outside the cluster")
@@ -375,16 +365,12 @@ func TestUpgradeDoesNotReopenLeakOfFormerCrossSigner(t *testing.T) {
 	c.crossSign("root", "leaked")
 	must(c.revoke("ada", lifecycle.Superseded, c.issue(c.live(), "corp")[2]))
 	c.log.Must(t, &command.Revoke{Key: "leaked", Reason: lifecycle.KeyCompromise})
-	want("the current cross-signer", true, false)
-
 	c.crossSign("root", "new")
-	report(lifecycle.VerifierReport{Lists: []lifecycle.LoadedList{{KID: kid, Number: 1}}})
-	want("a report that covers the former cross-signer", true, false)
 	report(lifecycle.VerifierReport{})
+	c.log.Must(t, &command.RaiseFormat{Format: command.Format9})
 	want("a report that an older leader recorded", false, true)
-
-	c.log.Must(t, &command.RaiseFormat{Format: command.Format8})
-	want("that report after the raise", false, true)
+	report(lifecycle.VerifierReport{Lists: []lifecycle.LoadedList{{KID: kid, Number: 1}}})
+	want("such a report that covers the former cross-signer", true, false)
 	report(lifecycle.VerifierReport{CoversSiblings: true})
 	want("a new report that trusts it", true, false)
 	report(lifecycle.VerifierReport{CoversSiblings: true, RejectedCAs: []string{kid}})

@@ -129,7 +129,7 @@ func (c *cluster) startMember(id lifecycle.NodeID) {
 		if m.wrapPropose != nil {
 			return m.wrapPropose(func() (state.Outcome, error) { return c.log.Propose(c.t.Context(), c.log.Command(body)) })
 		}
-		return c.log.Propose(ctx, c.log.Command(body))
+		return c.log.Propose(ctx, c.log.Command(pkitest.WithoutSalts(c.View(), body)))
 	}
 	signer := signing.New(signing.Config{Ledger: m, Lease: c.log, Store: c.keys, Audit: journal, Clock: c.now, Elapsed: elapsed, MaxAge: time.Minute,
 		Record: func(context.Context, []command.SignatureGroup) (state.Outcome, error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/hsmtest"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -67,7 +68,7 @@ func (n *node) propose(ctx context.Context, body command.Body) (state.Outcome, e
 		}
 	}
 	n.entries.Add(1)
-	return n.w.ledger.Propose(ctx, n.w.ledger.Command(body))
+	return n.w.ledger.Propose(ctx, n.w.ledger.Command(pkitest.WithoutSalts(n.w.ledger.View(), body)))
 }
 
 // fail loses the records from now on, or no longer.

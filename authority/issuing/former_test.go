@@ -38,8 +38,7 @@ func TestRespondersUnderFormerNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.ledger.Must(t, &command.AnnounceResponder{Node: f.ledger.NodeID(), SPKI: spki})
-	f.keep()
-	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format4})
+	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
 	f.keep()
 	v = f.ledger.View()
 	after := v.CACerts("corp")[0]

@@ -277,7 +277,7 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 		}
 		reserved = j.reservedNames(m.View)
 	}
-	j.item = s.newItem(m.View, j, profile.Name)
+	j.item = s.newItem(j, profile.Name)
 	serial := j.item.Serial
 	now := serial.At() // a renewal reads the lifetime from it
 	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: authority.Requester(m.View, m.Key.ID, j.Caller), Profile: j.lifetime.apply(profile),
@@ -297,33 +297,23 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 		}
 	}
 	j.completeItem(m, profile)
-	if o := m.View.CheckIssueFormat(&j.item); !o.OK() { // an older leader could not apply its record
-		return nil, authority.Refuse(o.Code, "", "%s", o.Detail)
-	}
 	return j.draft.TBS, nil
 }
 
 // newItem returns the part of a certificate's record that precedes the draft: the request, and the
 // serial number that binds it.
-func (s *Service) newItem(v *state.View, j *issuance, profile string) command.IssueItem {
+func (s *Service) newItem(j *issuance, profile string) command.IssueItem {
 	it := command.IssueItem{Profile: profile, Requester: j.Caller.Principal, Person: j.Caller.Person, TokenID: j.Caller.TokenID, Admission: j.Caller.Admission,
 		RequestID: j.RequestID, RequestDigest: j.digest, Replaces: j.Replaces, ByCertificate: j.renews != nil}
 	if it.TokenID == "" { // otherwise Apply derives the source from the token
-		it.Source = j.Caller.RecordedSource(v)
+		it.Source = j.Caller.Source
 	}
 	if j.ssh != nil {
 		it.Logins, it.Hosts = j.ssh.Logins, j.ssh.Hosts
 	}
-	switch {
-	case v.Cluster().Format >= command.Format8:
-		it.Salt = make([]byte, command.SaltBytes)
-		rand.Read(it.Salt) // never fails: crypto/rand ends the process instead
-		it.Serial = it.BoundSerial(s.now())
-	case it.SSH():
-		it.Serial = s.newSerial()
-	default:
-		it.Serial = s.newSerial().Tagged(it.Requester, it.Profile)
-	}
+	it.Salt = make([]byte, command.SaltBytes)
+	rand.Read(it.Salt) // never fails: crypto/rand ends the process instead
+	it.Serial = it.BoundSerial(s.now())
 	return it
 }
 

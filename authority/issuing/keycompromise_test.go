@@ -225,12 +225,6 @@ func TestEarlierReportsApplyFromFormat10(t *testing.T) {
 	c.wantReported()
 }
 
-func TestReportWarnsBeforeFormat9(t *testing.T) {
-	c := newCodeCluster(t, command.Format8)
-	wantWarning(t, c.report(c.as("ada"), reportWithKeys, c.ownCertificate("release", 0)), "chancery key revoke release")
-	c.wantReported("critical release")
-}
-
 func TestRevokedCertificateStillRevokesKeyPair(t *testing.T) {
 	for _, earlier := range []lifecycle.Reason{lifecycle.CertificateHold, lifecycle.Superseded, lifecycle.CACompromise} {
 		t.Run(string(earlier), func(t *testing.T) {

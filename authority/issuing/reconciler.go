@@ -10,7 +10,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/internal/calimits"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -56,7 +55,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 				if i.Condition != lifecycle.Ready {
 					continue
 				}
-				isDue := due(v, have, now) || calimits.RootTooShort(v, is, have)
+				isDue := due(v, have, now) || calimits.RootTooShort(is, have)
 				if !isDue && !calimits.ParentWidened(v, is, have, now) {
 					continue
 				}
@@ -127,7 +126,7 @@ func hasDistrustedAncestor(v *state.View, ca *lifecycle.CACert) bool {
 	chain := Chain(v, ca)
 	top := chain[len(chain)-1]
 	if len(chain) > 1 && top.IsRoot() && !v.CATrusted(top, top.NotBefore) {
-		return true // before format 7, ParentCARevoked ignores a withdrawn root
+		return true
 	}
 	return slices.ContainsFunc(chain, v.ParentCARevoked)
 }
@@ -227,7 +226,7 @@ func responderTasks(v *state.View, self lifecycle.NodeID, now lifecycle.Instant)
 
 // mayCertifyResponders reports whether a revocation of ca's certificate leaves OCSP necessary and allowed.
 func mayCertifyResponders(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
-	return ca.Revocation == nil || (v.Cluster().Format >= command.Format8 && v.NeedsRevocationData(ca, now))
+	return ca.Revocation == nil || v.NeedsRevocationData(ca, now)
 }
 
 func subjectOf(der []byte) []byte {

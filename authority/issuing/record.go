@@ -23,7 +23,7 @@ func mustAnnounce(v *state.View, issuer lifecycle.KeyID, profile string) bool {
 	if p := v.Profile(profile); p != nil && p.CA != nil {
 		return true
 	}
-	return v.Cluster().Format < command.Format4 || profile == lifecycle.ProfileCA || is != nil && is.StrictIssuance
+	return profile == lifecycle.ProfileCA || (is != nil && is.StrictIssuance)
 }
 
 // unrecorded describes the certificate for the case that it is never recorded.

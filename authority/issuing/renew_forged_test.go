@@ -6,10 +6,13 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/asn1"
 	"math/big"
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/hsm/hsmtest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -115,7 +118,7 @@ func TestAlteredRecordEndsRenewals(t *testing.T) {
 		"as an old record": func(it *command.IssueItem) { it.TokenID, it.Salt = "", nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, key := newSSHHost(t, command.MaxFormat), newKey(t)
+			h, key := newSSHHost(t), newKey(t)
 			h.keep()
 			caller := h.addToken(t, "stolen-token")
 			h.ledger.RequireSignatures(t)
@@ -137,15 +140,36 @@ func TestAlteredRecordEndsRenewals(t *testing.T) {
 	}
 }
 
+// signTagged returns a genuine certificate of corp with a serial number as releases before format 8 created it.
+func (f *fixture) signTagged(t *testing.T, key *ecdsa.PrivateKey) []byte {
+	t.Helper()
+	var cert struct {
+		TBS       asn1.RawValue
+		Algorithm asn1.RawValue
+		Signature asn1.BitString
+	}
+	if _, err := asn1.Unmarshal(f.forge(t, key), &cert); err != nil {
+		t.Fatal(err)
+	}
+	i, digest := f.ledger.View().Instance("corp", 1, f.ledger.NodeID()), sha256.Sum256(cert.TBS.FullBytes)
+	signature, err := f.store.Sign(hsmtest.Context(t), hsm.Ref{ID: hsm.ObjectID(i.CKAID), SPKI: i.SPKI, Alg: lifecycle.ES256}, digest[:])
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert.Signature = asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)}
+	der, err := asn1.Marshal(cert)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return der
+}
+
 func TestUnboundCertificateKeepsRenewing(t *testing.T) {
 	f, key := buildWithFormat(t, command.Format7), newKey(t)
 	f.keep()
 	f.ledger.RequireSignatures(t)
-	old := f.issueAs(t, web, key)
-	if old.Serial != old.Serial.Tagged(web.Principal, "server") {
-		t.Error("a released node would reject the serial number")
-	}
-	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
+	old := f.recordDER(t, f.signTagged(t, key))
+	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
 	for want, cert := range map[lifecycle.SourceBinding]*Issued{lifecycle.SourceUnbound: old, lifecycle.SourceBound: f.issueAs(t, web, key)} {
 		next, err := f.renewWithKey(t, cert, key)
 		if err != nil {

@@ -17,36 +17,33 @@ func (f *fixture) renewWithKey(t *testing.T, old *Issued, key *ecdsa.PrivateKey)
 }
 
 func TestRenewalRequiresSignerRole(t *testing.T) {
-	for _, format := range []uint64{command.Format4 - 1, command.Format4, command.Format5} {
-		for _, inFlight := range []bool{false, true} {
-			t.Run(fmt.Sprintf("format %d, in flight %t", format, inFlight), func(t *testing.T) {
-				f, key := buildWithFormat(t, format), newKey(t)
-				f.keep()
-				cert, err := f.service.Issue(ctx, f.order(key, "a.test"))
-				if err != nil {
-					t.Fatal(err)
-				}
-				ungrant := func() {
-					f.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "web-01", Kind: lifecycle.Service,
-						Grants: []lifecycle.Grant{{Role: lifecycle.Operator, Keys: "corp"}}}})
-				}
-				if inFlight {
-					f.log.beforeEntry = ungrant
-				} else {
-					ungrant()
-				}
-				_, err = f.renewWithKey(t, cert, key)
-				code(t, err, "denied")
-				row, err := f.ledger.View().Certificate(cert.Serial)
-				if err != nil {
-					t.Fatal(err)
-				}
-				// Frozen formats still record the successor, although it is never released.
-				if got, want := row.ReplacedBy != nil, inFlight && format < command.Format5; got != want {
-					t.Errorf("successor recorded = %t, want %t", got, want)
-				}
-			})
-		}
+	for _, inFlight := range []bool{false, true} {
+		t.Run(fmt.Sprintf("in flight %t", inFlight), func(t *testing.T) {
+			f, key := build(t), newKey(t)
+			f.keep()
+			cert, err := f.service.Issue(ctx, f.order(key, "a.test"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			ungrant := func() {
+				f.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "web-01", Kind: lifecycle.Service,
+					Grants: []lifecycle.Grant{{Role: lifecycle.Operator, Keys: "corp"}}}})
+			}
+			if inFlight {
+				f.log.beforeEntry = ungrant
+			} else {
+				ungrant()
+			}
+			_, err = f.renewWithKey(t, cert, key)
+			code(t, err, "denied")
+			row, err := f.ledger.View().Certificate(cert.Serial)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if row.ReplacedBy != nil {
+				t.Error("a successor was recorded")
+			}
+		})
 	}
 }
 

@@ -87,7 +87,7 @@ func TestRenewalEndsForUnrecordedSource(t *testing.T) {
 	if row, err := f.ledger.View().Certificate(old.Serial); err != nil || row.Sources != nil {
 		t.Fatalf("a row of format 5 has sources: %+v, %v", row, err)
 	}
-	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format6})
+	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
 	successor, err := f.renewWithKey(t, old, key)
 	if err != nil {
 		t.Fatalf("renew after the upgrade: %v", err)

@@ -91,7 +91,7 @@ func TestMutualCrossSigning(t *testing.T) {
 	}
 }
 
-// In format 8, a report does not revoke the cross-signer's key.
+// A report in format 8 did not revoke the cross-signer's key.
 func TestReportedCrossSigner(t *testing.T) {
 	c := newClusterInFormat(t, command.Format8)
 	c.createIssuer("signer", "", lifecycle.Shared, 3)
@@ -102,7 +102,8 @@ func TestReportedCrossSigner(t *testing.T) {
 	c.verify(c.issue(c.live(), "corp"), "signer", accepted)
 
 	signersCross := c.issue(c.live(), "signer")[1]
-	must(c.revoke("ada", lifecycle.KeyCompromise, signersCross))
+	c.log.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: lifecycle.Serial(signersCross.SerialNumber.Bytes()), Reason: lifecycle.KeyCompromise}}})
+	c.log.Must(t, &command.RaiseFormat{Format: command.Format9})
 	c.run(2)
 	if n := len(c.issue(c.live(), "corp")); n != 2 {
 		t.Errorf("chain of %d certificates after the cross-signer was reported, want 2", n)

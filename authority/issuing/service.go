@@ -8,8 +8,7 @@
 // CA certificates, and all certificates of issuers with strict issuance, take two log entries.
 // The first announces the certificate before the HSM signs: serial, hash of the to-be-signed
 // bytes, names and requester. One that was announced and not recorded counts as issued, and is
-// revoked at its deadline, even if its node never returns. Before format 4 that holds for all
-// certificates.
+// revoked at its deadline, even if its node never returns.
 //
 // A profile with store = false skips the log entry. Its certificates are released like plain
 // signatures: the audit journal has their only record, and the release check replaces Apply's.

@@ -154,21 +154,19 @@ func (s *Service) Recover(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the newest state: %w", err)
 	}
-	if now.Cluster().Format >= command.Format4 { // before, the log knew each certificate first
-		var items []command.UnrecordedItem
-		for e, err := range s.Journal.Unsettled() {
-			if err != nil {
-				return fmt.Errorf("read the audit journal: %w", err)
-			}
-			it, err := readUnrecorded(&e)
-			if err != nil {
-				return err
-			}
-			items = append(items, it)
+	var items []command.UnrecordedItem
+	for e, err := range s.Journal.Unsettled() {
+		if err != nil {
+			return fmt.Errorf("read the audit journal: %w", err)
 		}
-		if err := s.settle(ctx, now.View, items); err != nil {
+		it, err := readUnrecorded(&e)
+		if err != nil {
 			return err
 		}
+		items = append(items, it)
+	}
+	if err := s.settle(ctx, now.View, items); err != nil {
+		return err
 	}
 	s.markSettled(true)
 	s.unsettled.once.Do(func() { close(s.unsettled.recovered) })

@@ -46,15 +46,13 @@ func (f *fixture) unhanded() (out []lifecycle.Serial) {
 // TestEntriesOfACertificate: one, and two where the log must learn of it first.
 func TestEntriesOfACertificate(t *testing.T) {
 	for name, c := range map[string]struct {
-		format uint64
 		strict bool
 		want   int64
 	}{
-		"format 3":        {command.Format4 - 1, false, 2},
-		"format 4":        {command.Format4, false, 1},
-		"strict issuance": {command.Format4, true, 2},
+		"by default":      {false, 1},
+		"strict issuance": {true, 2},
 	} {
-		f := buildWithFormat(t, c.format)
+		f := build(t)
 		f.keep()
 		if c.strict {
 			f.strict()

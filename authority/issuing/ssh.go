@@ -13,7 +13,6 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/signing"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -70,14 +69,10 @@ func (s *Service) draftSSH(m signing.Authorization, j *issuance) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	// Earlier releases stored other SSH profiles without using them, so an upgrade alone must not.
-	if format := m.View.Cluster().Format; format < command.Format5 && pki.Builtin(j.Profile) == nil {
-		return nil, authority.Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "SSH profile %s requires format %d and the cluster is at %d", j.Profile, command.Format5, format)
-	}
 	if err := checkSSHKey(m.View, j.ssh.PublicKey); err != nil {
 		return nil, err
 	}
-	j.item = s.newItem(m.View, j, profile.Name)
+	j.item = s.newItem(j, profile.Name)
 	serial := j.item.Serial
 	now := serial.At() // a renewal reads the lifetime from it
 	j.draft, err = pki.DraftSSH(pki.SSHOrder{Key: j.ssh.PublicKey, Logins: j.ssh.Logins, Hosts: j.ssh.Hosts, Requester: authority.Requester(m.View, m.Key.ID, j.Caller),

@@ -70,21 +70,16 @@ func TestSSHCompromiseIsLimitedToReporterPermissions(t *testing.T) {
 	holders := [4]struct{ principal, ca string }{{"alice", "people"}, {"alice", "hosts"}, {"bob", "people"}, {"bob", "hosts"}}
 	for _, tc := range []struct {
 		name      string
-		format    uint64
 		reporters []string
-		code      state.Code
 		blocked   [4]bool // by holder
 	}{
-		{"signer", command.Format5, []string{"alice"}, "", [4]bool{true, true, false, false}},
-		{"operator", command.Format5, []string{"ops"}, "", [4]bool{true, false, true, false}},
-		{"admin", command.Format5, []string{ledgertest.Admin}, "", [4]bool{true, true, true, true}},
-		{"escalated", command.Format5, []string{"alice", "ops", ledgertest.Admin}, "", [4]bool{true, true, true, true}},
-		{"signer at format 4", command.Format4, []string{"alice"}, state.FormatTooLow, [4]bool{}},
-		{"operator at format 4", command.Format4, []string{"ops"}, state.FormatTooLow, [4]bool{}},
-		{"admin at format 4", command.Format4, []string{ledgertest.Admin}, "", [4]bool{true, true, true, true}},
+		{"signer", []string{"alice"}, [4]bool{true, true, false, false}},
+		{"operator", []string{"ops"}, [4]bool{true, false, true, false}},
+		{"admin", []string{ledgertest.Admin}, [4]bool{true, true, true, true}},
+		{"escalated", []string{"alice", "ops", ledgertest.Admin}, [4]bool{true, true, true, true}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			f := buildSSHTenants(t, tc.format)
+			f := buildSSHTenants(t, command.Format9)
 			// Single and bulk revocations use different log entries.
 			for reason, count := range map[lifecycle.Reason]int{lifecycle.KeyCompromise: 1, lifecycle.AACompromise: 2, lifecycle.CACompromise: 20} {
 				key := subjectKey(t)
@@ -96,7 +91,7 @@ func TestSSHCompromiseIsLimitedToReporterPermissions(t *testing.T) {
 					reported = append(reported, f.mustSignSSH("alice", "people", key))
 				}
 				for _, reporter := range tc.reporters {
-					f.revokeAs(reporter, reason, tc.code, reported...)
+					f.revokeAs(reporter, reason, "", reported...)
 				}
 				for i, h := range holders {
 					revoked := f.storedCert(held[i]).Revocation != nil
@@ -111,7 +106,7 @@ func TestSSHCompromiseIsLimitedToReporterPermissions(t *testing.T) {
 }
 
 func TestSSHSignerCannotBlockX509Key(t *testing.T) {
-	f, key := buildSSHTenants(t, command.Format5), newKey(t)
+	f, key := buildSSHTenants(t, command.Format9), newKey(t)
 	f.keep()
 	public, err := ssh.NewPublicKey(key.Public())
 	if err != nil {
@@ -132,7 +127,7 @@ func TestSSHSignerCannotBlockX509Key(t *testing.T) {
 }
 
 func TestRejectedRequestDoesNotProveCompromise(t *testing.T) {
-	f, key := buildSSHTenants(t, command.Format5), newKey(t)
+	f, key := buildSSHTenants(t, command.Format9), newKey(t)
 	f.keep()
 	f.log.beforeEntry = func() {
 		f.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "web-01", Kind: lifecycle.Service,
@@ -148,7 +143,7 @@ func TestRejectedRequestDoesNotProveCompromise(t *testing.T) {
 }
 
 func TestSignerIsNotToldToRevokeOthersCertificates(t *testing.T) {
-	f := buildSSHTenants(t, command.Format5)
+	f := buildSSHTenants(t, command.Format9)
 	key := subjectKey(t)
 	f.mustSignSSH("alice", "people", key)
 	copied := f.mustSignSSH("bob", "people", key)

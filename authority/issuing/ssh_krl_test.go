@@ -78,7 +78,7 @@ func (v *krlVerifier) expireAndPrune() {
 func TestGitRejectsBackdatedCommitAfterCompromise(t *testing.T) {
 	for _, tc := range []struct{ reporter, bareKey, otherCA string }{{"alice", "ok", "REVOKED"}, {"ops", "REVOKED", "ok"}, {ledgertest.Admin, "REVOKED", "REVOKED"}} {
 		t.Run(tc.reporter, func(t *testing.T) {
-			v := newKRLVerifier(t, command.Format5)
+			v := newKRLVerifier(t, command.Format9)
 			key, _, _, _, err := ssh.ParseAuthorizedKey(v.run("ssh-keygen -q -t ed25519 -N '' -f id; cat id.pub", "ssh-ed25519"))
 			if err != nil {
 				t.Fatal(err)
@@ -109,7 +109,7 @@ func TestGitRejectsBackdatedCommitAfterCompromise(t *testing.T) {
 }
 
 func TestPrunedSSHCertificateReturnsToKRL(t *testing.T) {
-	v := newKRLVerifier(t, command.Format5)
+	v := newKRLVerifier(t, command.Format9)
 	cert := v.mustSignSSH("alice", "people", subjectKey(t))
 	v.revokeAs("alice", lifecycle.Superseded, "", cert)
 	v.expireAndPrune()
@@ -122,7 +122,7 @@ func TestPrunedSSHCertificateReturnsToKRL(t *testing.T) {
 }
 
 func TestKRLDoesNotListCAKeyAsSubject(t *testing.T) {
-	v := newKRLVerifier(t, command.Format5)
+	v := newKRLVerifier(t, command.Format9)
 	bobs := parseSSH(t, v.mustSignSSH("bob", "people", subjectKey(t)).DER)
 	cert := v.mustSignSSH("alice", "people", bobs.SignatureKey)
 	v.revokeAs(ledgertest.Admin, lifecycle.KeyCompromise, "", cert)
@@ -132,15 +132,14 @@ func TestKRLDoesNotListCAKeyAsSubject(t *testing.T) {
 
 func TestKRLKeepsCompromiseFromFormat4(t *testing.T) {
 	v, key := newKRLVerifier(t, command.Format4), subjectKey(t)
-	cert, late := v.mustSignSSH("alice", "people", key), v.mustSignSSH("alice", "people", subjectKey(t))
-	v.revokeAs(ledgertest.Admin, lifecycle.KeyCompromise, "", cert)
-	v.expireAndPrune()
+	cert := v.mustSignSSH("alice", "people", key)
+	v.ledger.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: cert.Serial, Reason: lifecycle.KeyCompromise}}})
+	v.ledger.Pass(t, 72*time.Hour)
 	v.expect("people", parseSSH(t, cert.DER), "REVOKED")
-	v.expect("people", key, "ok") // a signer may have made such a report
-	v.revokeAs(ledgertest.Admin, lifecycle.KeyCompromise, state.CertificateExpired, late)
+	v.expect("people", key, "ok")                                             // a signer may have made such a report
 	v.system(&command.PruneRevoked{Serials: []lifecycle.Serial{cert.Serial}}) // an older leader's entry keeps its outcome
 
-	v.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
+	v.ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
 	v.revokeAs(ledgertest.Admin, lifecycle.KeyCompromise, "", cert)
 	v.ledger.Must(t, &command.Revoke{Key: "people", Versions: []uint64{1}, Reason: lifecycle.Superseded})
 	v.expect("people", key, "REVOKED") // outlives the CA version

@@ -65,7 +65,7 @@ func (ca *legacyCA) revoke(principal string, reason lifecycle.Reason, cert *ssh.
 }
 
 func TestUntrackedSSHCertificateReachesKRL(t *testing.T) {
-	ca := newLegacyCA(t, command.Format5)
+	ca := newLegacyCA(t, command.Format9)
 	lost := ca.service.newSerial()
 	for id, serial := range map[string]uint64{"": 0, "no serial": 0, "low": 1, "high": 1<<64 - 1, pki.SSHKeyID("alice", lost): lost.SSH()} {
 		cert := ca.sign(subjectKey(t), serial, id)
@@ -87,7 +87,7 @@ func TestUntrackedSSHCertificateReachesKRL(t *testing.T) {
 }
 
 func TestUntrackedSSHRevocationIsRejected(t *testing.T) {
-	ca := newLegacyCA(t, command.Format4)
+	ca := newLegacyCA(t, command.Format9)
 	cert := ca.sign(subjectKey(t), 1, "id")
 	forged := *cert
 	forged.Serial++
@@ -95,7 +95,6 @@ func TestUntrackedSSHRevocationIsRejected(t *testing.T) {
 		principal, want string
 		cert            *ssh.Certificate
 	}{
-		{"tenant", "chancery cluster raise-format", cert},
 		{"tenant", "invalid signature", &forged},
 		{"tenant", "NUL", ca.sign(cert.Key, 0, "a\x00b")},
 		{"ops", "none of the roles", cert},
@@ -109,7 +108,7 @@ func TestUntrackedSSHRevocationIsRejected(t *testing.T) {
 
 func TestUntrackedSSHCompromiseStaysWithinTenant(t *testing.T) {
 	for _, keylessRow := range []bool{false, true} {
-		ca, key := newLegacyCA(t, command.Format5), subjectKey(t)
+		ca, key := newLegacyCA(t, command.Format9), subjectKey(t)
 		victim := parseSSH(t, ca.mustSignSSH("bob", "people", key).DER)
 		cert := ca.sign(key, victim.Serial, victim.KeyId)
 		if keylessRow {

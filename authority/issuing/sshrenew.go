@@ -10,7 +10,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/pki"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -39,10 +38,6 @@ func SSHRenewalStatement(cert []byte, requestID string, at lifecycle.Instant) []
 // and, unless in has a TTL, the same lifetime.
 func (s *Service) RenewSSH(ctx context.Context, in SSHRenewal) (is *Issued, err error) {
 	v := s.Ledger.View()
-	if format := v.Cluster().Format; format < command.Format6 {
-		return nil, authority.Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format; until then, use chancery ssh sign",
-			"renewing an SSH certificate requires format %d and the cluster is at %d", command.Format6, format)
-	}
 	r := &Renewal{Serial: in.Serial, Proof: in.Proof, At: in.At, RequestID: in.RequestID, Authenticate: in.Authenticate}
 	old, cert, err := s.authenticateSSHRenewal(v, r)
 	if err != nil {

@@ -27,9 +27,9 @@ type sshHost struct {
 	cert *Issued
 }
 
-func newSSHHost(t *testing.T, format uint64) *sshHost {
+func newSSHHost(t *testing.T) *sshHost {
 	t.Helper()
-	h := &sshHost{fixture: buildWithFormat(t, format)}
+	h := &sshHost{fixture: build(t)}
 	h.sshKey(hostCA, lifecycle.ES256)
 	h.allow("*.test")
 	h.addToken(t, "host-token")
@@ -84,7 +84,7 @@ func (h *sshHost) refused(r SSHRenewal, want, why string) {
 }
 
 func TestRenewSSH(t *testing.T) {
-	h := newSSHHost(t, command.Format6)
+	h := newSSHHost(t)
 	first := h.storedCert(h.cert)
 	h.ledger.Must(t, &command.RevokeToken{ID: "host-token"})
 	h.prepare(hostCA, 2)
@@ -125,7 +125,7 @@ func TestRenewSSHEndsWithPermission(t *testing.T) {
 	} {
 		for _, inFlight := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, in flight %t", name, inFlight), func(t *testing.T) {
-				h := newSSHHost(t, command.Format6)
+				h := newSSHHost(t)
 				h.prepare(hostCA, 2)
 				h.ledger.Must(t, &command.PublishVersion{Key: hostCA, Version: 2})
 				h.ledger.Must(t, &command.ActivateVersion{Key: hostCA, Version: 2, Early: true, Comment: "test"})
@@ -144,7 +144,7 @@ func TestRenewSSHEndsWithPermission(t *testing.T) {
 }
 
 func TestRenewSSHWithCredentialAfterCompromise(t *testing.T) {
-	h := newSSHHost(t, command.Format6)
+	h := newSSHHost(t)
 	h.mustRenew(h.request())
 	h.ledger.Must(t, revokeAsCompromised("host-token"))
 	r := h.request()
@@ -157,10 +157,7 @@ func TestRenewSSHWithCredentialAfterCompromise(t *testing.T) {
 }
 
 func TestRenewSSHRefusals(t *testing.T) {
-	old := newSSHHost(t, command.Format5)
-	old.refused(old.request(), "format_too_low", "requires format 6")
-
-	h := newSSHHost(t, command.Format6)
+	h := newSSHHost(t)
 	r := h.request()
 	r.Serial = h.service.newSerial()
 	h.refused(r, "certificate_not_found", "no record")

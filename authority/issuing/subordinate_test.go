@@ -59,7 +59,7 @@ func TestSubordinateCA(t *testing.T) {
 }
 
 func TestListedRequesterGetsSubordinateCA(t *testing.T) {
-	f := buildWithFormat(t, command.Format6)
+	f := build(t)
 	f.keep()
 	for _, name := range []string{"mesh", "other"} {
 		f.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Service,
@@ -94,19 +94,6 @@ func TestListedRequesterGetsSubordinateCA(t *testing.T) {
 	f.log.beforeEntry = func() { list("other") } // between the signature and its record
 	if is, err := issue(mesh); err == nil {
 		t.Errorf("certificate %s was released after the requester was removed", is.Serial)
-	}
-}
-
-func TestManyNamesRequireFormat5(t *testing.T) {
-	var names []string
-	for i := range 100 {
-		names = append(names, fmt.Sprintf("h%d.corp.test", i))
-	}
-	for format, want := range map[uint64]string{command.Format4: "format_too_low", command.Format5: ""} {
-		f := buildWithFormat(t, format)
-		f.keep()
-		_, err := f.service.Issue(ctx, f.order(newKey(t), names...))
-		code(t, err, want)
 	}
 }
 

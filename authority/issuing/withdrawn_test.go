@@ -70,7 +70,7 @@ func TestRevokedChainDoesNotRecertifyWithdrawnCA(t *testing.T) {
 }
 
 func TestRenewalDoesNotRecertifyWithdrawnCA(t *testing.T) {
-	for _, format := range []uint64{command.Format6, command.MaxFormat} {
+	for _, format := range []uint64{command.Format9, command.MaxFormat} {
 		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
 			c := newFourLevels(t, format)
 			c.withdraw("top", "mid", "low", "root")

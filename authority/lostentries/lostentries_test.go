@@ -25,8 +25,8 @@ type fork struct {
 	pages   int
 }
 
-func newFork(t *testing.T, format uint64, revoked int) *fork {
-	p, f := pkitest.NewPKIWithFormat(t, format, 1), new(fork)
+func newFork(t *testing.T, revoked int) *fork {
+	p, f := pkitest.NewPKIWithFormat(t, command.MaxFormat, 1), new(fork)
 	revoke := new(command.RevokeCertificates)
 	for range revoked {
 		serial := p.Issue(0, "a.test").Serial()
@@ -79,7 +79,7 @@ func (f *fork) reapply(t *testing.T, status lifecycle.NodeStatus) Plan {
 }
 
 func TestReapplyKeepsDatesAndCRLNumbers(t *testing.T) {
-	f := newFork(t, command.Format5, 200)
+	f := newFork(t, 200)
 	if plan := f.reapply(t, lifecycle.Member); len(plan.Missing) != len(f.serials) || len(plan.Review) != 0 || f.pages < 2 {
 		t.Errorf("%d missing in %d pages, review %q", len(plan.Missing), f.pages, plan.Review)
 	}
@@ -99,7 +99,7 @@ func TestReapplyKeepsDatesAndCRLNumbers(t *testing.T) {
 }
 
 func TestReapplyAdvancesKRLVersions(t *testing.T) {
-	f := newFork(t, command.Format5, 1)
+	f := newFork(t, 1)
 	f.reapply(t, lifecycle.Member)
 	got, lost := f.cluster.View().Sequence(0), f.witness.Sequence(f.witness.Position().Index)
 	if got <= lost {
@@ -112,7 +112,7 @@ func TestReapplyAdvancesKRLVersions(t *testing.T) {
 
 func TestUntrustedNodeCausesOnlyHolds(t *testing.T) {
 	for _, status := range []lifecycle.NodeStatus{lifecycle.Quarantined, lifecycle.Removed} {
-		f := newFork(t, command.Format5, 1)
+		f := newFork(t, 1)
 		plan := f.reapply(t, status)
 		if r := certificate(t, f.cluster.View(), f.serials[0]).Revocation; r == nil || r.Reason != lifecycle.CertificateHold || len(plan.Review) == 0 {
 			t.Errorf("%s: revocation = %+v, review %q", status, r, plan.Review)
@@ -124,7 +124,7 @@ func TestUntrustedNodeCausesOnlyHolds(t *testing.T) {
 }
 
 func TestUntrustedNodeCannotAdvanceCRLNumbers(t *testing.T) {
-	f := newFork(t, command.Format5, 1)
+	f := newFork(t, 1)
 	h := History{Records: []*lifecycle.Withdrawal{{Kind: lifecycle.CRLImported, CRLNumber: 1 << 50, PublicKeys: []lifecycle.WithdrawnKey{{KID: f.kid}}}}}
 	plan, err := h.Plan(f.cluster.View(), &lifecycle.Node{Name: "witness", Status: lifecycle.Quarantined}, f.cluster.Command(nil).Header)
 	if err != nil || len(plan.Commands) > 0 {
@@ -132,19 +132,8 @@ func TestUntrustedNodeCannotAdvanceCRLNumbers(t *testing.T) {
 	}
 }
 
-func TestFormat4OnlyListsWithdrawals(t *testing.T) {
-	f := newFork(t, command.Format4, 1)
-	if plan := f.reapply(t, lifecycle.Member); len(plan.Missing) != 1 || len(plan.Commands) != 0 || len(plan.Review) != 1 {
-		t.Errorf("plan = %+v", plan)
-	}
-	f.cluster.Must(t, &command.RaiseFormat{Format: command.Format5})
-	if f.reapply(t, lifecycle.Member); certificate(t, f.cluster.View(), f.serials[0]).Revocation == nil {
-		t.Error("not revoked after raising the format")
-	}
-}
-
 func TestFetchRejectsBadResponses(t *testing.T) {
-	v := pkitest.NewPKIWithFormat(t, command.Format5, 1).Ledger.View()
+	v := pkitest.NewPKIWithFormat(t, command.MaxFormat, 1).Ledger.View()
 	for _, resp := range []Response{{}, {Conflict: true, Records: [][]byte{{0xa0}}}, {Conflict: true, Next: &Cursor{}}} {
 		_, err := Source(func(context.Context, Request) (Response, error) { return resp, nil }).Fetch(t.Context(), v)
 		if err == nil || errors.Is(err, ErrNoConflict) == resp.Conflict {
@@ -154,7 +143,7 @@ func TestFetchRejectsBadResponses(t *testing.T) {
 }
 
 func TestLostProfileOverrideIsReportedUntilRepeated(t *testing.T) {
-	l := newFork(t, command.Format5, 1).cluster
+	l := newFork(t, 1).cluster
 	terms := pki.Builtin("server").Terms
 	terms.Names = []lifecycle.NameRule{{Requester: "web", DNS: []string{"a.test"}}}
 	h := History{Records: []*lifecycle.Withdrawal{{Kind: lifecycle.ProfileNarrowed, Index: 1000, Name: "server", Remaining: &lifecycle.Remaining{Profile: &terms}}}}

@@ -36,12 +36,6 @@ func (h History) Plan(v *state.View, node *lifecycle.Node, head command.Header) 
 		}
 		all = append(all, backup.Withdrawal{Record: w, Epoch: w.Epoch, File: "the log of " + node.Name, By: node.Name, Signer: node.ID})
 	}
-	if v.Cluster().Format < command.Format5 { // raising it prevents a downgrade, so an admin must decide
-		if len(p.Missing)+len(h.CRLs) > 0 || v.HasUsableJoinToken() {
-			p.Review = []string{"nothing can be reapplied in this state format: run chancery cluster raise-format, then retry"}
-		}
-		return p, nil
-	}
 	evidence := backup.Evidence{Proven: all}
 	if !node.Trusted() {
 		evidence = backup.Evidence{Unproven: all}

@@ -195,7 +195,7 @@ func (r *Reconciler) checkPresent(ctx context.Context, view *state.View, h holdi
 	}
 	if h.i.StoreCondition() == lifecycle.Ready && r.Usable(h.i.Key, h.i.Version) {
 		if !h.i.IsRetained() {
-			r.recordWrappable(ctx, view, h.i, said)
+			r.recordWrappable(ctx, h.i, said)
 		}
 		return
 	}
@@ -230,10 +230,7 @@ func (r *Reconciler) report(ctx context.Context, h holding, c lifecycle.Conditio
 	if h.i.StoreCondition() == c {
 		return
 	}
-	report := command.ReportCondition{Key: h.i.Key, Version: h.i.Version, Node: h.i.Node, Condition: c, Detail: detail}
-	if r.Ledger.View().Cluster().Format >= command.Format4 { // older nodes do not know the field
-		report.Attributes = said
-	}
+	report := command.ReportCondition{Key: h.i.Key, Version: h.i.Version, Node: h.i.Node, Condition: c, Detail: detail, Attributes: said}
 	_, err := r.Reporter.Propose(ctx, &report)
 	if err != nil {
 		r.unreported = true

@@ -16,7 +16,7 @@ type Binding struct {
 	Bind  command.BindInstance `json:"bind"`
 	Proof Proof                `json:"proof"`
 
-	// Signature is the node's signature of Bind, which the Reporter adds from format 5 on.
+	// Signature is the node's signature of Bind, which the Reporter adds.
 	Signature []byte `json:"signature,omitempty"`
 }
 

@@ -7,13 +7,12 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // recordWrappable corrects the attributes of a key pair that was bound before its token was known
 // to wrap non-extractable keys. The key pair stays in use.
-func (r *Reconciler) recordWrappable(ctx context.Context, view *state.View, i *lifecycle.Instance, attributes []string) {
-	if !slices.Contains(attributes, hsm.WrappableAttribute) || slices.Contains(i.Attributes, hsm.WrappableAttribute) || view.Cluster().Format < command.Format5 {
+func (r *Reconciler) recordWrappable(ctx context.Context, i *lifecycle.Instance, attributes []string) {
+	if !slices.Contains(attributes, hsm.WrappableAttribute) || slices.Contains(i.Attributes, hsm.WrappableAttribute) {
 		return
 	}
 	_, err := r.Reporter.Propose(ctx, &command.ReportCondition{

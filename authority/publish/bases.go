@@ -6,13 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
-
-// plainFormat is the first format whose nodes answer plain HTTP on their public port.
-const plainFormat = command.Format4
 
 // maxVoterBases limits the addresses in certificates. In a cluster of nine voters that has a
 // quorum, at least one of any five is up.
@@ -96,8 +92,7 @@ func voters(v *state.View, signer lifecycle.NodeID) (out []string) {
 	nodes := v.Nodes()
 	at := max(0, slices.IndexFunc(nodes, func(n *lifecycle.Node) bool { return n.ID == signer }))
 	for _, n := range slices.Concat(nodes[at:], nodes[:at]) {
-		// The signer is this process, so it serves plain HTTP even if its row predates the upgrade.
-		eligible := n.ID == signer || n.Voter && n.MaxFormat >= plainFormat
+		eligible := n.ID == signer || n.Voter
 		if eligible && n.Status != lifecycle.Removed && n.Addrs.Public != "" && len(out) < maxVoterBases {
 			out = append(out, n.Addrs.Public)
 		}

@@ -91,18 +91,3 @@ func TestKeyBase(t *testing.T) {
 		}
 	}
 }
-
-// After an upgrade, a node responds to requests before its row has the new format.
-func TestBasesBeforeNodeReportsUpgrade(t *testing.T) {
-	f := newFixture(t)
-	nodes := f.View().Nodes()
-	for i, n := range nodes {
-		addrs := n.Addrs
-		addrs.Public = fmt.Sprintf("n%d.test:7601", i)
-		f.Must(t, &command.UpdateNode{ID: n.ID, Addrs: addrs, MaxFormat: plainFormat - 1, Version: n.Version, Driver: n.Driver, Incarnation: n.Incarnation})
-		f.Must(t, &command.SetNodeRoles{ID: n.ID, Voter: true, Signer: true})
-	}
-	if got, want := Bases(f.View(), nodes[1].ID), []string{"http://n1.test:7601"}; !slices.Equal(got, want) {
-		t.Errorf("Bases = %q, want %q", got, want)
-	}
-}

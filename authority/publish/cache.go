@@ -68,13 +68,11 @@ type cachedSet struct {
 // rowStamp identifies the rows that a set was made from.
 type rowStamp struct {
 	newest, count uint64
-	format        uint64 // see X5T
 }
 
 func (s *rowStamp) row(rev uint64) { s.newest, s.count = max(s.newest, rev), s.count+1 }
 
 func (s *rowStamp) key(view *state.View, k *lifecycle.Key) {
-	s.format = view.Cluster().Format
 	s.row(k.Rev)
 	for _, v := range view.Versions(k.ID) {
 		s.row(v.Rev)

@@ -13,9 +13,7 @@ import (
 	"filippo.io/mldsa"
 
 	"github.com/chancery-project/chancery/authority/hsm"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // member is a name and value of a JWK. Values are base64url, registered names or imported kids,
@@ -83,10 +81,9 @@ type CertificateThumbprints struct {
 	SHA256 string `json:"x5t#S256,omitempty"`
 }
 
-// X5T returns the thumbprints of the certificate that a JWT key was imported with, if any. It waits
-// for format 6, so that old and new nodes serve the same key set during an upgrade.
-func X5T(view *state.View, k *lifecycle.Key, v *lifecycle.Version) CertificateThumbprints {
-	if !k.Purpose.SignsTokens() || v.Shared == nil || len(v.Shared.Chain) == 0 || view.Cluster().Format < command.Format6 {
+// X5T returns the thumbprints of the certificate that a JWT key was imported with, if any.
+func X5T(k *lifecycle.Key, v *lifecycle.Version) CertificateThumbprints {
+	if !k.Purpose.SignsTokens() || v.Shared == nil || len(v.Shared.Chain) == 0 {
 		return CertificateThumbprints{}
 	}
 	sum1, sum256 := sha1.Sum(v.Shared.Chain[0]), sha256.Sum256(v.Shared.Chain[0])

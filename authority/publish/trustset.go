@@ -33,7 +33,7 @@ type entry struct {
 
 func newEntry(view *state.View, k *lifecycle.Key, i *lifecycle.Instance) entry {
 	v := view.Version(i.Key, i.Version)
-	return entry{alg: k.ForVersion(i.Version).Alg, kid: v.VerifierKID(i.KID), x5t: X5T(view, k, v), instance: i}
+	return entry{alg: k.ForVersion(i.Version).Alg, kid: v.VerifierKID(i.KID), x5t: X5T(k, v), instance: i}
 }
 
 // Set returns the trust set of one key, or ErrNoKey.

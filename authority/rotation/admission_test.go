@@ -54,7 +54,7 @@ func TestAdmissionWaitsForRequiredConsumers(t *testing.T) {
 	} {
 		for suffix, edit := range map[string]func(*lifecycle.Policy){"": nil, " without a lead": func(p *lifecycle.Policy) { p.Lead = 0 }} {
 			t.Run(name+suffix, func(t *testing.T) {
-				f := consumed(t, command.Format7, edit)
+				f := consumed(t, command.Format9, edit)
 				node := f.join("node4", 1)
 				f.expect("before the confirmation")
 				if !planAll(f.View(), f.now(), nil).asks {
@@ -75,13 +75,13 @@ func TestAdmissionWaitsForRequiredConsumers(t *testing.T) {
 }
 
 func TestAdmissionWithoutConfirmActivate(t *testing.T) {
-	f := consumed(t, command.Format7, func(p *lifecycle.Policy) { p.ConfirmActivate = false })
+	f := consumed(t, command.Format9, func(p *lifecycle.Policy) { p.ConfirmActivate = false })
 	f.join("node4", 1)
 	f.expect("its lead has passed", "AdmitInstance k/1")
 }
 
 func TestSkipDoesNotAdmitLaterNodes(t *testing.T) {
-	f := consumed(t, command.Format7, nil)
+	f := consumed(t, command.Format9, nil)
 	for _, name := range []string{"node4", "node5"} {
 		f.join(name, 1)
 		f.expect(name + " waits")
@@ -91,7 +91,7 @@ func TestSkipDoesNotAdmitLaterNodes(t *testing.T) {
 }
 
 func TestEmergencyAdmitsOnlyItsOwnNodes(t *testing.T) {
-	f := consumed(t, command.Format7, nil)
+	f := consumed(t, command.Format9, nil)
 	f.Must(t, &command.Replace{Key: "k", Version: 2, Reason: lifecycle.KeyCompromise, Instances: f.creation("k", tokenPolicy(), f.nodes...).Instances})
 	f.bind("k", 2, f.nodes[:2]...)
 	f.Clock().Advance(hour)

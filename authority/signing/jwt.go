@@ -302,7 +302,7 @@ func signingInput(j *job, kid, typ string, payload []byte) ([]byte, error) {
 		KID string `json:"kid"`
 		Typ string `json:"typ"`
 		publish.CertificateThumbprints
-	}{string(j.alg()), kid, typ, publish.X5T(j.view, j.right.Key, j.right.Version)})
+	}{string(j.alg()), kid, typ, publish.X5T(j.right.Key, j.right.Version)})
 	if err != nil {
 		return nil, fmt.Errorf("encode the token header: %w", err)
 	}

@@ -37,9 +37,9 @@ type Query struct {
 	AfterSeq uint64    `json:"after_seq,omitempty"`
 	Limit    int       `json:"limit"`            // signatures listed, at most MaxEntries
 	Summary  bool      `json:"summary"`          // count everything in the range, not only what is listed
-	ByDay    bool      `json:"by_day,omitempty"` // with Summary: count each day too. Nodes before format 4 do not know it
+	ByDay    bool      `json:"by_day,omitempty"` // with Summary: count each day too
 
-	// Canaries, with Summary, also counts how many signatures were canaries. From format 8 on.
+	// Canaries, with Summary, also counts how many signatures were canaries.
 	Canaries bool `json:"canaries,omitempty"`
 }
 

@@ -7,10 +7,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/webhook"
-	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
 const skipNotice = "Chancery skipped a message"
@@ -174,25 +171,6 @@ func TestSignedEventIsNeverSkipped(t *testing.T) {
 	f.start()
 	f.until("everything arrives", func() bool { return len(r.taken()) == 3 })
 	f.inOrder(r.taken(), 3, "token.created")
-}
-
-func TestFormat8SkipsWithoutRecord(t *testing.T) {
-	f, s := build(t), newSlack(t)
-	f.l = ledgertest.New(t)
-	ledgertest.GenesisIn(t, f.l, command.Format8)
-	s.filter = refuseWord
-	f.hooks(s.hook("chat", "key.created"))
-	f.key("refuse-me", "web")
-	sender, stop := f.start()
-	f.caughtUp()
-	stop()
-	if got := f.noted("chat").Skipped; got != nil || sender.Skipped.Load() != 1 {
-		t.Errorf("recorded %+v and counted %d, want only the count", got, sender.Skipped.Load())
-	}
-	item := command.Delivered{Webhook: "chat", Skipped: &lifecycle.SkippedMessages{Count: 1, Kind: "key.created", Why: "it answered 400"}}
-	if o := f.l.Do(t, &command.NoteDelivered{Items: []command.Delivered{item}}); o.Code != state.FormatTooLow {
-		t.Errorf("got %v, want a refusal for the format", o.Err())
-	}
 }
 
 // TestWarnings makes no request.

@@ -133,7 +133,7 @@ func (s *Sender) recordProgress(ctx context.Context, v *state.View, term uint64)
 			continue
 		}
 		reminders := r.progress.unrecordedReminders(d)
-		item, worth := r.progress.since(d, v.Cluster().Format)
+		item, worth := r.progress.since(d)
 		item.Reminders = reminders
 		if worth || reminders != nil {
 			items = append(items, item)
@@ -174,12 +174,12 @@ type progress struct {
 const worthNoting = 10_000
 
 // since returns what has changed since d, and whether it is worth a log entry.
-func (p *progress) since(d *lifecycle.Delivery, format uint64) (item command.Delivered, worth bool) {
+func (p *progress) since(d *lifecycle.Delivery) (item command.Delivered, worth bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	item = command.Delivered{Webhook: d.Webhook, After: max(p.after, d.After), Why: p.why}
 	skippedMore := p.skipped.Count > 0 && (d.Skipped == nil || p.skipped.Count > d.Skipped.Count)
-	if skippedMore && format >= command.Format9 {
+	if skippedMore {
 		item.Skipped = new(p.skipped)
 	}
 	sentMore := item.After > d.After && p.sent > d.After

@@ -96,22 +96,6 @@ func TestAccountOfFormat6EndsWithEveryEarlierHolder(t *testing.T) {
 	p.checkRevoked(map[string]bool{"account-a": true})
 }
 
-func TestFormat6RevokesFormerCredentialOfRevokedHolder(t *testing.T) {
-	p := newPKIWithFormat(t, command.Format6)
-	p.ok(p.acme("server"))
-	p.ok(withSharedCert("a", "a"))
-	p.ok(withSharedCert("b", "b"))
-	p.proposeFrom("web-01", sharedCert, account("account-a", "web-01"))
-	p.ok(&command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "a", Kind: lifecycle.Service}})
-	p.ok(&command.RevokePrincipal{Name: "b"})
-	sources := p.l.View().Format6Sources([]lifecycle.Source{"principal:a"})
-	if r := p.l.View().Format6Remainder([]lifecycle.Source{"principal:a"}, sources); !r.Empty() {
-		t.Errorf("%q leaves %+v", sources, r)
-	}
-	p.ok(&command.RevokeSources{Sources: sources})
-	p.checkRevoked(map[string]bool{"account-a": true})
-}
-
 // Nodes of the release with format 6 apply the same entries.
 func TestFormat6RevokesEveryUseOfCredential(t *testing.T) {
 	p := newPKIWithFormat(t, command.Format6)
@@ -119,7 +103,7 @@ func TestFormat6RevokesEveryUseOfCredential(t *testing.T) {
 		p.ok(withSharedCert(name, name))
 		p.proposeFrom(name, sharedCert, p.tokenFor("web-01", "token-of-"+name, ""))
 	}
-	p.ok(revokeSources(p.l.View().Format6Sources([]lifecycle.Source{"principal:a"})...))
+	p.ok(revokeSources(lifecycle.FromToken.Of("token-of-a")))
 	p.checkRevoked(map[string]bool{"token-of-a": true, "token-of-b": false})
 	p.ok(revokeSources("principal:a"))
 	p.checkRevoked(map[string]bool{"token-of-b": true})

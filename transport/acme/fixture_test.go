@@ -31,6 +31,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/hsmtest"
 	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -91,7 +92,7 @@ func newFixtureAt(t *testing.T, format uint64, start time.Time) *fixture {
 			return state.Outcome{}, ledger.ErrStopped
 		}})
 	certificates := issuing.New(issuing.Config{Ledger: f.ledger, Signer: signer, Propose: func(ctx context.Context, c command.Body) (state.Outcome, error) {
-		return f.ledger.Propose(ctx, f.ledger.Command(c))
+		return f.ledger.Propose(ctx, f.ledger.Command(pkitest.WithoutSalts(f.ledger.View(), c)))
 	}, Journal: journal{}, Logger: slog.New(slog.DiscardHandler),
 		Clock: clock.Now, Elapsed: elapsed, Bases: func() []string { return []string{"http://pki.test"} }})
 	if err := certificates.Recover(t.Context()); err != nil {

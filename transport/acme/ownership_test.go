@@ -47,32 +47,28 @@ func wantStatus(t *testing.T, what string, r *reply, status int) {
 }
 
 func TestUnboundAccountNeedsAllAuthorizations(t *testing.T) {
-	for _, format := range []uint64{command.Format4, command.Format5} {
-		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
-			f := newFixtureWithFormat(t, format)
-			zone := f.open(lifecycle.DNS01)
-			owner, other, key := f.stranger(), f.stranger(), newKey(t)
-			owner.validate(zone, "a.corp.test", "b.corp.test")
-			cert, _ := owner.obtain(key, nil, "a.corp.test", "b.corp.test")
-			denied := func(what string) {
-				t.Helper()
-				wantStatus(t, "revoke with "+what, other.revokeCert(cert, lifecycle.Superseded), http.StatusForbidden)
-				wantStatus(t, "replace with "+what, other.orderReplacement(cert, "a.corp.test"), http.StatusForbidden)
-			}
-			denied("no authorization")
-			other.validate(zone, "a.corp.test")
-			denied("one of two authorizations")
-			other.post(other.validate(zone, "b.corp.test")[0], map[string]string{"status": "deactivated"})
-			denied("a deactivated authorization")
-			other.validate(zone, "b.corp.test")
-			wantStatus(t, "compromise without the key", other.revokeCert(cert, lifecycle.KeyCompromise), http.StatusForbidden)
-			wantStatus(t, "all authorizations", other.revokeCert(cert, lifecycle.Superseded), http.StatusOK)
-
-			holder := &client{fixture: f, key: key}
-			wantStatus(t, "later compromise with the key", holder.revokeCert(cert, lifecycle.KeyCompromise), http.StatusOK)
-			refused(t, holder.revokeCert(cert, lifecycle.KeyCompromise), acme.AlreadyRevoked, "keyCompromise")
-		})
+	f := newFixtureWithFormat(t, command.Format9)
+	zone := f.open(lifecycle.DNS01)
+	owner, other, key := f.stranger(), f.stranger(), newKey(t)
+	owner.validate(zone, "a.corp.test", "b.corp.test")
+	cert, _ := owner.obtain(key, nil, "a.corp.test", "b.corp.test")
+	denied := func(what string) {
+		t.Helper()
+		wantStatus(t, "revoke with "+what, other.revokeCert(cert, lifecycle.Superseded), http.StatusForbidden)
+		wantStatus(t, "replace with "+what, other.orderReplacement(cert, "a.corp.test"), http.StatusForbidden)
 	}
+	denied("no authorization")
+	other.validate(zone, "a.corp.test")
+	denied("one of two authorizations")
+	other.post(other.validate(zone, "b.corp.test")[0], map[string]string{"status": "deactivated"})
+	denied("a deactivated authorization")
+	other.validate(zone, "b.corp.test")
+	wantStatus(t, "compromise without the key", other.revokeCert(cert, lifecycle.KeyCompromise), http.StatusForbidden)
+	wantStatus(t, "all authorizations", other.revokeCert(cert, lifecycle.Superseded), http.StatusOK)
+
+	holder := &client{fixture: f, key: key}
+	wantStatus(t, "later compromise with the key", holder.revokeCert(cert, lifecycle.KeyCompromise), http.StatusOK)
+	refused(t, holder.revokeCert(cert, lifecycle.KeyCompromise), acme.AlreadyRevoked, "keyCompromise")
 }
 
 func TestOrderingAccountOutlivesItsAuthorizations(t *testing.T) {
@@ -101,6 +97,7 @@ func TestReplaceCertificateWithoutRecordedAccount(t *testing.T) {
 	owner := f.stranger()
 	owner.validate(zone, "a.corp.test")
 	cert, _ := owner.obtain(newKey(t), nil, "a.corp.test")
+	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
 	f.ledger.Pass(t, 13*time.Hour)
 	wantStatus(t, "revoke", owner.revokeCert(cert, lifecycle.Superseded), http.StatusForbidden)
 	order := owner.orderReplacement(cert, "A.corp.test")

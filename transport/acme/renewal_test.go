@@ -23,7 +23,7 @@ func TestRenewalWindowFollowsTheChain(t *testing.T) {
 		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixtureWithFormat(t, command.Format4)
+			f := newFixtureWithFormat(t, command.Format9)
 			leaf, _ := f.account("web-01").obtain(newKey(t), nil, "db.corp.test")
 			v, now := f.ledger.View(), f.ledger.Clock().At()
 			for _, ca := range v.CACerts("") {

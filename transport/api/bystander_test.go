@@ -83,24 +83,6 @@ func TestRevocationSparesAndNamesBystander(t *testing.T) {
 	}
 }
 
-func TestSharedCredentialBeforeFormat7(t *testing.T) {
-	n := startWithSSOIn(t, command.Format6)
-	n.openIssuerToAll()
-	key := []string{newSSHKey(t)}
-	first, second := n.addHolder(wire.AddPrincipal{Name: "first", SSHKeys: key}), n.addHolder(wire.AddPrincipal{Name: "second", SSHKeys: key})
-	report := func(principal string) reply {
-		n.change(wire.Path(wire.PathRevokePrincipal, principal), struct{}{})
-		return n.ask("admin", "POST", wire.PathRevokeSources, wire.RevokeSources{Sources: []lifecycle.Source{lifecycle.FromPrincipal.Of(principal)}})
-	}
-	// Format 6 cannot revoke the join token without the bystander's, so the command revokes the rest and fails.
-	_ = refused(t, report("first"), wire.FormatTooLow)
-	n.checkRejected(first.id)
-	second.checkKept()
-
-	get[wire.Operation](t, report("second"))
-	first.checkLost()
-}
-
 func TestBindingOfFormat6EndsWithItsCreator(t *testing.T) {
 	n := startWithSSOIn(t, command.Format6)
 	n.openIssuerToAll()
@@ -108,9 +90,10 @@ func TestBindingOfFormat6EndsWithItsCreator(t *testing.T) {
 	n.addHolder(wire.AddPrincipal{Name: "ops", Certs: []string{prefix + strings.Repeat("1", 48)}})
 	caller := command.Header{Actor: "ops", Source: "cert:" + prefix}
 	kept, lost := n.bindAs(caller, "bot-ops"), n.bindAs(caller, "bot-ops")
-	n.ledger.Must(t, &command.RaiseFormat{Format: command.Format7})
+	kept.Source, lost.Source = caller.Source, caller.Source // format 6 did not record the principal
 	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "nobody", Add: true, Roles: []string{"admin:pay-*"}})
 	get[wire.Operation](t, n.ask("nobody", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "pay-x", Kind: lifecycle.Service, Certs: []string{prefix + strings.Repeat("0", 48)}}))
+	n.raiseTo(command.Format9)
 	report := func(principal string) {
 		n.change(wire.Path(wire.PathRevokePrincipal, principal), struct{}{})
 		n.report(lifecycle.FromPrincipal.Of(principal))

@@ -15,7 +15,6 @@ import (
 
 func TestCAMigrationRoutes(t *testing.T) {
 	c, key := newPKICluster(t), pkitest.Key(t)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
 	template := pkitest.Template("Old CA", time.Hour)
 	template.IsCA, template.BasicConstraintsValid = true, true
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)

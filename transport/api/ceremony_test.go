@@ -33,8 +33,6 @@ const day = 24 * time.Hour
 
 func newCeremonyCluster(t *testing.T) *ceremonyCluster {
 	c := &ceremonyCluster{pkiCluster: newPKICluster(t), rootKey: pkitest.Key(t), key: pkitest.Key(t)}
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format6})
 	c.root = c.sign("Offline Root", 1, c.rootKey, 7000*day)
 
 	create := &command.CreateIssuer{Of: lifecycle.ExternalIssuer, Terms: lifecycle.DefaultIssuerTerms(lifecycle.ExternalIssuer, "tls"),

@@ -31,7 +31,6 @@ type importFixture struct {
 
 func newImportFixture(t *testing.T) *importFixture {
 	c := newPKICluster(t)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
 	return importCA(t, c, "old", pkitest.Key(t))
 }
 
@@ -219,7 +218,6 @@ func TestOtherCACannotUseUpKeyCompromiseLimit(t *testing.T) {
 // old CA's CRL does not list those that were made in the cluster.
 func TestImportSkipsCertificatesRevokedBeforeRestore(t *testing.T) {
 	c, caKey := newPKICluster(t), pkitest.Key(t)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
 	c.ledger.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
 	spki, err := x509.MarshalPKIXPublicKey(caKey.Public())
 	if err != nil {

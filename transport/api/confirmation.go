@@ -153,7 +153,7 @@ func (c *call) confirm(in *wire.ConfirmTrustSet) (any, error) {
 	for _, ca := range r.RevokedRoots {
 		revokedRoots = append(revokedRoots, fmt.Sprintf("%s/%d", ca.Issuer, ca.Version))
 	}
-	return wire.Confirmed{Consumer: con.Name, Key: in.Key, Instance: in.Instance, Digest: r.Digest, Current: r.Current, RevokedRoots: revokedRoots, ListsIgnored: r.ListsIgnored,
+	return wire.Confirmed{Consumer: con.Name, Key: in.Key, Instance: in.Instance, Digest: r.Digest, Current: r.Current, RevokedRoots: revokedRoots,
 		Proven: verifierKIDs(c.snap.View, r.Proven), Unproven: verifierKIDs(c.snap.View, r.Unproven),
 		ExpiresAt: wire.Time(r.ExpiresAt), Recorded: r.Recorded, Confirmed: r.Have, Expect: r.Expect, Position: c.newPosition(), UnprovenAlgorithm: r.UnprovenAlgorithm}, nil
 }

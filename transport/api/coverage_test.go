@@ -89,7 +89,6 @@ func TestDependentsIncludeFormerChains(t *testing.T) {
 
 func TestCertificateListReportsRetention(t *testing.T) {
 	c := newPKICluster(t)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
 	settings := c.ledger.View().Cluster().Settings
 	settings.CertificateRetention = 9 * lifecycle.Day
 	c.ledger.Must(t, &command.SetSettings{Settings: settings})

@@ -7,7 +7,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -17,7 +16,6 @@ const retireRoot = `{"reason": "superseded", "distrust": true}`
 // newMovedCluster returns a certificate from before corp moved to a new root, and one from after.
 func newMovedCluster(t *testing.T) (c *pkiCluster, before, after *pkitest.Leaf) {
 	c = newPKICluster(t)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
 	before = c.pki.Issue(1, "before.test")
 	c.pki.MoveToNewRoot("root2", 2)
 	c.signCRLs()

@@ -17,12 +17,11 @@ import (
 type edgeCluster struct{ *pkiCluster }
 
 func newEdgeCluster(t *testing.T) edgeCluster {
-	return newEdgeClusterIn(t, &command.RaiseFormat{Format: command.MaxFormat})
+	return newEdgeClusterIn(t, command.MaxFormat)
 }
 
-func newEdgeClusterIn(t *testing.T, format *command.RaiseFormat) edgeCluster {
-	c := newPKICluster(t)
-	c.ledger.Must(t, format)
+func newEdgeClusterIn(t *testing.T, format uint64) edgeCluster {
+	c := newPKIClusterIn(t, format)
 	c.api.Consumers = consumer.New(consumer.Config{Ledger: c.ledger, Peers: alone{}, Audit: c.journal, Clock: c.clock.Now, BatchInterval: time.Nanosecond})
 	c.ledger.Must(t, &command.RegisterConsumer{
 		Consumer:  command.ConsumerRecord{Name: "edge", Owner: "o", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{"corp"}, Lifetime: lifecycle.Day},
@@ -148,11 +147,14 @@ func TestIssuingCAIsDroppedWithItsParentsCRL(t *testing.T) {
 	}
 }
 
-// confirmKeys reports an empty JWKS, as a released agent would.
-func (c edgeCluster) confirmKeys() {
+// confirmKeys reports an empty JWKS.
+func (c edgeCluster) confirmKeys() { c.record(nil) }
+
+// record stores a report without the leader's checks and additions.
+func (c edgeCluster) record(report *lifecycle.VerifierReport) {
 	c.t.Helper()
 	cmd := c.ledger.Command(&command.RecordConfirmations{Sets: []command.LoadedSet{{Key: "corp", Digest: "sha256:" + strings.Repeat("ab", 32)}},
-		Items: []command.ConfirmationItem{{Consumer: "edge", Instance: "a"}}})
+		Items: []command.ConfirmationItem{{Consumer: "edge", Instance: "a", Report: report}}})
 	cmd.Header.Actor = "system"
 	if o, err := c.ledger.Propose(c.t.Context(), cmd); err != nil || !o.OK() || o.Groups[0].Code != "" {
 		c.t.Fatalf("confirm: %+v, %v", o, err)
@@ -235,18 +237,6 @@ func TestMachineNamesNeedPermission(t *testing.T) {
 func TestRetiringAnEmptyInstanceRetiresNothing(t *testing.T) {
 	c := newEdgeCluster(t)
 	_ = refused(t, c.ask("admin", "POST", wire.Path(wire.PathRetireConsumer, "edge"), `{"instance": ""}`), wire.Invalid)
-}
-
-func TestListsAreIgnoredUntilFormat7(t *testing.T) {
-	c := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format6})
-	files := c.download(c.pki.Root.KID)
-	if !c.report(files, nil).ListsIgnored {
-		t.Error("the agent was not told to report again")
-	}
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format7})
-	if done := c.report(files, nil); done.ListsIgnored || !done.Recorded {
-		t.Errorf("after the upgrade: %+v", done)
-	}
 }
 
 func TestViewsAgreeAboutRevokedCertificate(t *testing.T) {

@@ -16,7 +16,6 @@ import (
 // newClusterBelowExpiredRoot returns a cluster in which corp's newest certificate has expired, and its first has not.
 func newClusterBelowExpiredRoot(t *testing.T) *pkiCluster {
 	c := newPKICluster(t)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
 	settings := c.ledger.View().Cluster().Settings
 	settings.TLSIssuer = string(pkitest.CorpName)
 	settings.TLSNames = []string{"pki.example.test"}

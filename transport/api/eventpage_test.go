@@ -12,7 +12,6 @@ import (
 
 func TestPagesOfLargeEventsAreLimitedBySize(t *testing.T) {
 	c := newPKICluster(t)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
 	from := c.ledger.View().Position().LogSize
 	const events = 900
 	for n := range events {

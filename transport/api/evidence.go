@@ -9,7 +9,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/usage"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -54,8 +53,7 @@ func (c *call) signatureReport() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ask := usage.Query{Key: string(k.ID), ByDay: c.snap.Cluster().Format >= command.Format4}
-	ask.Canaries = c.snap.Cluster().Format >= command.Format8 && len(c.snap.Consumers()) > 0
+	ask := usage.Query{Key: string(k.ID), ByDay: true, Canaries: len(c.snap.Consumers()) > 0}
 	if ask.Version, err = c.number(wire.QueryVersion, 0); err != nil {
 		return nil, err
 	}

@@ -47,7 +47,7 @@ func (c *call) nodeExposure() (any, error) {
 			slices.ContainsFunc(s.Former, func(f lifecycle.FormerSecret) bool { return c.now() < f.Until })
 	}
 	for _, other := range v.Nodes() {
-		selfCertified := cluster.Format >= command.Format6 && other.Status != lifecycle.Removed
+		selfCertified := other.Status != lifecycle.Removed
 		if (other.Voter || selfCertified) && other.ID != n.ID {
 			out.VoterCAs += pemOf(other.CACert)
 		}
@@ -93,7 +93,7 @@ func (c *call) exposedKeys(n *lifecycle.Node) (keys []wire.ExposedKey, err error
 // unrevokedVersions returns the versions that revoking the node's instances would change.
 func (c *call) unrevokedVersions(key lifecycle.KeyID, n *lifecycle.Node) ([]uint64, error) {
 	v := c.snap.View
-	revoke := &command.Revoke{Key: key, Node: n.ID, Reason: lifecycle.KeyCompromise, KeepShared: v.Cluster().Format >= command.Format5}
+	revoke := &command.Revoke{Key: key, Node: n.ID, Reason: lifecycle.KeyCompromise, KeepShared: true}
 	o := state.DryRun(v, &command.Command{Body: revoke, Header: command.Header{At: c.now(), Actor: c.caller.Principal, Node: c.Service.Ledger().NodeID()}})
 	if o.Code == state.InstanceNotFound {
 		return []uint64{}, nil

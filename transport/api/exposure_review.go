@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -29,20 +28,20 @@ func (c *call) unsignedFieldSteps(n *lifecycle.Node) []wire.ManualStep {
 		}
 	}
 	return append(steps, manualStep(wire.Review, "chancery log list --kind "+state.EventEpochReapplied,
-		"Look for withdrawals that no admin reapplied. Before state format %d, they could widen an issuer, a key's policy or a profile", command.Format8))
+		"Look for withdrawals that no admin reapplied. Before state format 8, they could widen an issuer, a key's policy or a profile"))
 }
 
 // unboundCertificateSteps lists the requesters of valid certificates whose serial numbers do not prove
 // their sources. If it cannot read all certificates, it asks for a review of all.
 func (c *call) unboundCertificateSteps(n *lifecycle.Node) []wire.ManualStep {
-	const advice = "Review the certificates of %s that predate state format %d, and their successors. " +
+	const advice = "Review the certificates of %s that predate state format 8, and their successors. " +
 		"As leader, %s could have detached them from a credential or person, so that they keep renewing after its revocation"
 	requesters, read := map[string]bool{}, 0
 	q := state.CertQuery{From: c.now(), Limit: state.MaxCertPage, States: []lifecycle.CertState{lifecycle.CertIssued, lifecycle.CertHeld}}
 	for cert, err := range c.snap.AllCertificates(q) {
 		read++
 		if err != nil || read > maxReviewedCertificates {
-			return []wire.ManualStep{manualStep(wire.Review, "chancery cert list", advice, "any principal", command.Format8, n.Name)}
+			return []wire.ManualStep{manualStep(wire.Review, "chancery cert list", advice, "any principal", n.Name)}
 		}
 		// The cluster's own certificates have no principal.
 		if cert.SourceBinding == lifecycle.SourceUnbound && c.snap.Principal(cert.Requester) != nil {
@@ -53,7 +52,7 @@ func (c *call) unboundCertificateSteps(n *lifecycle.Node) []wire.ManualStep {
 		return nil
 	}
 	names := strings.Join(slices.Sorted(maps.Keys(requesters)), ", ")
-	return []wire.ManualStep{manualStep(wire.Review, "chancery cert list --requester NAME", advice, names, command.Format8, n.Name)}
+	return []wire.ManualStep{manualStep(wire.Review, "chancery cert list --requester NAME", advice, names, n.Name)}
 }
 
 // personSteps cannot select rows by their person, because that is what the leader may have omitted.

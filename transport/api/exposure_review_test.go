@@ -15,7 +15,7 @@ import (
 )
 
 func TestPersonIsBoundOrListedForReview(t *testing.T) {
-	for format, bound := range map[uint64]bool{command.Format7: false, command.Format8: true} {
+	for format, bound := range map[uint64]bool{command.Format7: false, command.Format9: true} {
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
 			n := &ssoNode{startIn(t, format), idptest.New(t)}
 			n.enableIssuing()
@@ -28,6 +28,7 @@ func TestPersonIsBoundOrListedForReview(t *testing.T) {
 				t.Fatal(err)
 			}
 			get[wire.IssuedCertificate](t, n.issue("carol", key))
+			n.raiseTo(command.Format9)
 			n.ledger.RequireSignatures(t)
 
 			steps := fmt.Sprint(get[wire.NodeExposure](t, n.ask("carol", "GET", wire.Path(wire.PathNodeExposure, "n1"), nil)).Steps)
@@ -42,7 +43,7 @@ func TestPersonIsBoundOrListedForReview(t *testing.T) {
 				t.Fatal(err)
 			}
 			const lines = "actor: engineers\nperson: corp/carol@example.test\nperson-sub: corp/sub/carol\nrequest: "
-			if statement, err := change.Statement(); err != nil || strings.Contains(string(statement), lines) != bound {
+			if statement, err := change.Statement(); err != nil || !strings.Contains(string(statement), lines) {
 				t.Errorf("wrong statement (%v):\n%s", err, statement)
 			}
 		})

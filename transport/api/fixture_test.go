@@ -110,6 +110,14 @@ func start(t testing.TB, opts ...option) *node {
 	return startIn(t, command.MaxFormat, opts...)
 }
 
+// raiseTo raises the format, unless the cluster has it already.
+func (n *node) raiseTo(format uint64) {
+	n.t.Helper()
+	if n.ledger.View().Cluster().Format < format {
+		n.ledger.Must(n.t, &command.RaiseFormat{Format: format})
+	}
+}
+
 // startIn is start for a cluster of another format.
 func startIn(t testing.TB, format uint64, opts ...option) *node {
 	t.Helper()

@@ -30,8 +30,10 @@ type pkiCluster struct {
 	down sync.Map // by lifecycle.NodeID
 }
 
-func newPKICluster(t *testing.T) *pkiCluster {
-	c := &pkiCluster{pki: pkitest.NewPKIWithFormat(t, command.Format4, 3)}
+func newPKICluster(t *testing.T) *pkiCluster { return newPKIClusterIn(t, command.Format9) }
+
+func newPKIClusterIn(t *testing.T, format uint64) *pkiCluster {
+	c := &pkiCluster{pki: pkitest.NewPKIWithFormat(t, format, 3)}
 	l := c.pki.Ledger
 	for name, keys := range map[string]string{"signer": "corp", "auditor": "other-*"} {
 		l.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Service, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: keys}}}})

@@ -47,8 +47,6 @@ func TestMoveKeepsConstraintsOfFormerChain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newPKICluster(t)
-			c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
-			c.ledger.Must(t, &command.RaiseFormat{Format: command.Format6})
 			old := importBelow(t, c, nil, "old", 2, limits)
 			importBelow(t, c, importBelow(t, c, old, "middle", 1, lifecycle.NameConstraints{}), "sub", 0, lifecycle.NameConstraints{})
 			importBelow(t, c, nil, "new", 1, test.root)

@@ -143,7 +143,7 @@ func TestRecordKit(t *testing.T) {
 		t.Errorf("with a record: %s", notices)
 	}
 
-	older := newCeremonyCluster(t)
+	older := startIn(t, command.Format6)
 	if o, _ := older.ledger.Propose(t.Context(), older.ledger.Command(&command.SetSettings{Settings: set.Settings, Kit: set.Kit})); o.OK() {
 		t.Errorf("format %d accepts a kit", older.ledger.View().Cluster().Format)
 	}
@@ -249,7 +249,6 @@ func TestNoCeremonyForAnotherEscrowKey(t *testing.T) {
 	c.certify(400 * day)
 	get[wire.Operation](t, c.importCRL("admin", c.crl(1, 0, 400*day)))
 	c.loseCopy(1)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format7})
 	c.ledger.Must(t, &command.SetSettings{Settings: c.ledger.View().Cluster().Settings, Kit: kitWith(&pkitest.CA{Cert: c.root}, otherEscrow)})
 	problems := fmt.Sprint(get[wire.Status](t, c.ask("admin", "GET", wire.PathStatus, nil)).Problems)
 	if strings.Contains(problems, "ceremony request") || !strings.Contains(problems, "chancery key share tls") {

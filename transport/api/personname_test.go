@@ -56,16 +56,15 @@ func (n *ssoNode) checkSelects(person string, want ...wire.IssuedCertificate) {
 }
 
 func TestPersonIsSelectedInAnyCase(t *testing.T) {
-	for name, formats := range map[string][2]uint64{
-		"format 6": {command.Format6, command.Format6}, "rows of format 6": {command.Format6, command.Format7}, "format 7": {command.Format7, command.Format7},
-	} {
+	for name, tc := range map[string]struct {
+		format uint64
+		sub    string
+	}{"rows of format 6": {command.Format6, ""}, "current rows": {command.Format9, "1"}} {
 		t.Run(name, func(t *testing.T) {
-			n := startWithSSOIn(t, formats[0])
-			n.logInAs("dave", "1", "Dave.Doe@Example.test")
+			n := startWithSSOIn(t, tc.format)
+			n.logInAs("dave", tc.sub, "Dave.Doe@Example.test")
 			cert := n.useLogin("dave")
-			if formats[1] > formats[0] {
-				n.ledger.Must(t, &command.RaiseFormat{Format: formats[1]})
-			}
+			n.raiseTo(command.Format9)
 			n.checkSelects("dave.DOE@example.test", cert)
 			n.report("person:dave.DOE@example.test")
 			n.logInAs("other spelling", "1", "DAVE.DOE@EXAMPLE.TEST")
@@ -104,9 +103,10 @@ func TestRenamedPersonIsRevokedUnderEitherName(t *testing.T) {
 	for _, selector := range []string{"old@example.test", "new@example.test", "corp/sub/1"} {
 		t.Run(selector, func(t *testing.T) {
 			n := startWithSSOIn(t, command.Format6)
-			n.logInAs("old", "1", "old@example.test")
+			n.logInAs("old", "", "old@example.test") // format 6 recorded no sub
 			earlier := n.useLogin("old")
-			n.ledger.Must(t, &command.RaiseFormat{Format: command.Format7})
+			n.raiseTo(command.Format9)
+			n.logInAs("old", "1", "old@example.test")
 			later := get[wire.IssuedCertificate](t, n.issue("old", newKey(t)))
 			n.logInAs("new", "1", "new@example.test")
 			get[wire.WhoAmI](t, n.whoami("new")) // the person obtains nothing under this name
@@ -122,20 +122,18 @@ func TestRenamedPersonIsRevokedUnderEitherName(t *testing.T) {
 
 func TestRevocationListsNamesThatItCannotLink(t *testing.T) {
 	for name, tc := range map[string]struct {
-		before, after uint64
-		logsIn        bool
+		format uint64
+		oldSub string
+		logsIn bool
 	}{
-		"before the format is raised":   {command.Format6, command.Format6, true},
-		"the old name has no known sub": {command.Format6, command.Format7, true},
-		"the new name has no known sub": {command.Format7, command.Format7, false},
+		"the old name has no known sub": {command.Format6, "", true},
+		"the new name has no known sub": {command.Format9, "1", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := startWithSSOIn(t, tc.before)
-			n.logInAs("old", "1", "old@example.test")
+			n := startWithSSOIn(t, tc.format)
+			n.logInAs("old", tc.oldSub, "old@example.test")
 			get[wire.IssuedCertificate](t, n.issue("old", newKey(t)))
-			if tc.after > tc.before {
-				n.ledger.Must(t, &command.RaiseFormat{Format: tc.after})
-			}
+			n.raiseTo(command.Format9)
 			if tc.logsIn {
 				n.logInAs("new", "1", "new@example.test")
 				n.useLogin("new")
@@ -175,28 +173,24 @@ func TestReusedAddressIsAnotherPerson(t *testing.T) {
 }
 
 func TestRevokingPersonListsTheirOtherLogins(t *testing.T) {
-	for name, format := range map[string]uint64{"format 6": command.Format6, "format 7": command.Format7} {
-		t.Run(name, func(t *testing.T) {
-			n := &ssoNode{startIn(t, format), idptest.New(t)}
-			n.change(wire.PathIDPs, n.sso("corp"))
-			n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "pay-leads", Roles: []string{"admin:pay-*"}, JWTs: []string{"corp groups=eng"}})
-			for _, name := range []string{"carol", "erin"} {
-				n.logIn(name, "corp", name, "eng")
-				get[wire.Operation](t, n.ask(name, "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "pay-" + name, Kind: lifecycle.Service, SSHKeys: []string{newSSHKey(t)}}))
-			}
-			n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "carol", JWTs: []string{"corp email=carol@example.test"}, SSHKeys: []string{newSSHKey(t)}})
-			op := n.report(carolID.Source())
-			checkNamed(t, op, string(n.credentialOf("pay-carol"))+" as pay-carol.")
-			checkNamed(t, op, "chancery principal revoke carol")
-			if all := strings.Join(op.Warnings, "\n"); strings.Contains(all, "pay-erin") {
-				t.Errorf("the warnings list a colleague's account:\n%s", all)
-			}
-		})
+	n := &ssoNode{start(t), idptest.New(t)}
+	n.change(wire.PathIDPs, n.sso("corp"))
+	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "pay-leads", Roles: []string{"admin:pay-*"}, JWTs: []string{"corp groups=eng"}})
+	for _, name := range []string{"carol", "erin"} {
+		n.logIn(name, "corp", name, "eng")
+		get[wire.Operation](t, n.ask(name, "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "pay-" + name, Kind: lifecycle.Service, SSHKeys: []string{newSSHKey(t)}}))
+	}
+	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "carol", JWTs: []string{"corp email=carol@example.test"}, SSHKeys: []string{newSSHKey(t)}})
+	op := n.report(carolID.Source())
+	checkNamed(t, op, string(n.credentialOf("pay-carol"))+" as pay-carol.")
+	checkNamed(t, op, "chancery principal revoke carol")
+	if all := strings.Join(op.Warnings, "\n"); strings.Contains(all, "pay-erin") {
+		t.Errorf("the warnings list a colleague's account:\n%s", all)
 	}
 }
 
 func TestLeadReportsTeamAccount(t *testing.T) {
-	for name, format := range map[string]uint64{"format 6": command.Format6, "format 7": command.Format7} {
+	for name, format := range map[string]uint64{"rows of format 6": command.Format6, "rows of format 7": command.Format7} {
 		t.Run(name, func(t *testing.T) {
 			n := startWithSSOIn(t, format)
 			n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "nobody", Add: true, Roles: []string{"admin:pay-*"}})
@@ -209,6 +203,7 @@ func TestLeadReportsTeamAccount(t *testing.T) {
 			get[wire.Operation](t, asLead(wire.PathPrincipals, wire.AddPrincipal{Name: "pay-x", Kind: lifecycle.Service,
 				JWTs: []string{"ci sub=job"}, Certs: []string{prefix + strings.Repeat("0", 48)}, SSHKeys: []string{newSSHKey(t)}}))
 			token := get[wire.CreatedToken](t, asLead(wire.PathTokens, wire.CreateToken{Principal: "pay-x"}))
+			n.raiseTo(command.Format9)
 			get[wire.Operation](t, asLead(wire.Path(wire.PathRevokePrincipal, "pay-x"), struct{}{}))
 			get[wire.Operation](t, asLead(wire.PathRevokeSources, wire.RevokeSources{Sources: []lifecycle.Source{"principal:pay-x"}}))
 			if v := n.ledger.View(); v.CompromisedAt(lifecycle.FromToken.Of(token.ID)) == 0 || v.Token("token-of-ops").RevokedAt != 0 || v.CompromisedAt("cert:"+prefix) != 0 {

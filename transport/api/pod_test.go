@@ -63,13 +63,6 @@ func TestPodActsOnlyForItself(t *testing.T) {
 	_ = refused(t, c.ask("pod", "POST", path, other), wire.Unauthenticated)
 }
 
-func TestEndReportNeedsFormat8(t *testing.T) {
-	c := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format7})
-	c.makeEphemeral()
-	c.report(c.download(), nil)
-	_ = refused(t, c.ask("edge", "POST", wire.Path(wire.PathEndReport, "edge"), wire.EndReport{Key: "corp", Instance: "a"}), wire.FormatTooLow)
-}
-
 func TestConfirmedWhenTheLastOldPodStops(t *testing.T) {
 	c := newEdgeCluster(t)
 	c.makeEphemeral()
@@ -86,9 +79,6 @@ func TestConfirmedWhenTheLastOldPodStops(t *testing.T) {
 
 func TestRegistrationWithoutToken(t *testing.T) {
 	request := wire.RegisterConsumer{Name: "pods", Owner: "o", Keys: []string{"corp"}, NoToken: true}
-	old := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format7})
-	_ = refused(t, old.ask("admin", "POST", wire.PathConsumers, request), wire.FormatTooLow)
-
 	c := newEdgeCluster(t)
 	if reg := get[wire.ConsumerRegistration](t, c.ask("admin", "POST", wire.PathConsumers, request)); reg.EnrolmentToken != "" {
 		t.Error("the response has an enrolment token")

@@ -3,14 +3,12 @@ package api
 import (
 	"testing"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func TestRevokedRootIsPublishedByItsCrossSigner(t *testing.T) {
 	for _, body := range []string{`{"reason": "keyCompromise"}`, `{"reason": "superseded", "distrust": true}`} {
 		c := newPKICluster(t)
-		c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
 		c.pki.CrossSignedRoot("old", 1)
 		op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "old"), body))
 		c.wantPublication(op, false, false)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/xrash/smetrics"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -18,7 +17,7 @@ import (
 // have access. A revocation leaves these in place, because they can belong to others.
 func (c *call) remainingAccess(lost lostSources, from *state.Derived) []string {
 	v := lost.before
-	warnings := sharedCredentialWarnings(v, from, lost.compromised)
+	warnings := sharedCredentialWarnings(from, lost.compromised)
 	if lost.compromised {
 		warnings = append(warnings, registrationWarnings(v, from)...)
 	}
@@ -34,9 +33,8 @@ func (c *call) remainingAccess(lost lostSources, from *state.Derived) []string {
 	return warnings
 }
 
-func sharedCredentialWarnings(v *state.View, from *state.Derived, compromised bool) (warnings []string) {
-	bystanders := from.Bystanders()
-	for _, b := range bystanders {
+func sharedCredentialWarnings(from *state.Derived, compromised bool) (warnings []string) {
+	for _, b := range from.Bystanders() {
 		fate := "had %s too, and what it obtained with it stays valid"
 		if b.Current {
 			fate = "has %s too, and can still log in"
@@ -46,9 +44,6 @@ func sharedCredentialWarnings(v *state.View, from *state.Derived, compromised bo
 		}
 		warnings = append(warnings, fmt.Sprintf("%s %s: if that credential was stolen, compare it with chancery principal show %[1]s, and run chancery principal ungrant %[1]s --compromised with it",
 			b.Principal, fmt.Sprintf(fate, b.Credential)))
-	}
-	if len(bystanders) > 0 && compromised && v.Cluster().Format < command.Format7 {
-		warnings = append(warnings, "unused ACME bindings that were created with a shared credential stay valid: to void all bindings, see chancery acme rotate-secret --help")
 	}
 	return warnings
 }
@@ -112,8 +107,6 @@ func newLeaver(v *state.View, s lifecycle.Source, from *state.Derived) *leaver {
 func (l *leaver) warnings(now lifecycle.Instant) (warnings []string) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	switch {
-	case l.v.Cluster().Format < command.Format7:
-		warn("until the state format is raised to %d, an ID token with another name stays valid, and so does one in another letter case on a node that is not upgraded", command.Format7)
 	case len(l.names) == 0:
 		warn("no login of %s is recorded, so THE PERSON MAY STILL HAVE ACCESS: check the spelling, and revoke any other name under which they have logged in", l.selector)
 		if similar := l.similarNames(); len(similar) > 0 {

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -65,16 +64,9 @@ func TestHintForApproverWhoCannotBeRevoked(t *testing.T) {
 }
 
 func TestUngrantCompromisedIsNeverRoutine(t *testing.T) {
-	for code, edit := range map[wire.Code]func(*wire.AddPrincipal){
-		wire.FormatTooLow: func(*wire.AddPrincipal) {},
-		wire.Invalid:      func(p *wire.AddPrincipal) { p.Take, p.Replace = false, true },
-	} {
-		n := startIn(t, command.Format8)
-		request := ungrantOfStolenCert(n)
-		edit(&request)
-		_ = refused(t, n.ask("admin", "POST", wire.PathPrincipals, request), code)
-	}
 	n := start(t)
-	ungrantOfStolenCert(n)
+	request := ungrantOfStolenCert(n)
+	request.Take, request.Replace = false, true
+	_ = refused(t, n.ask("admin", "POST", wire.PathPrincipals, request), wire.Invalid)
 	_ = refused(t, n.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "dana", Roles: []string{"operator"}, Take: true, Compromised: true}), wire.Invalid)
 }

@@ -32,6 +32,7 @@ func TestKeysThatAnOlderLeaderRegisteredAgainAreRejected(t *testing.T) {
 	n.ledger.Must(t, &command.AddPrincipal{Principal: dana, Replace: true})
 	n.proposeAs(command.Header{Actor: "dana", Source: sources[0]},
 		&command.AddToken{ID: "token-of-dana", Principal: "dana", Hash: tokenHash("chy_dana"), ExpiresAt: n.clock.At().Add(lifecycle.Hour)})
+	n.raiseTo(command.Format9)
 
 	check := func(what string, err error) {
 		if !errors.Is(err, authority.ErrUnauthenticated) || !strings.Contains(err.Error(), "reported as compromised") {

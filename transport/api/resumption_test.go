@@ -10,7 +10,7 @@ import (
 
 func TestResumptionIsRecordedFromFormat10(t *testing.T) {
 	for format, want := range map[uint64]lifecycle.Resumption{command.Format9: lifecycle.ResumptionUntested, command.Format10: lifecycle.ResumptionAccepted} {
-		c := newEdgeClusterIn(t, &command.RaiseFormat{Format: format})
+		c := newEdgeClusterIn(t, format)
 		leaf := c.pki.IssueClient(1, "a.test")
 		op := c.revoke(leaf)
 		samples := get[wire.Samples](t, c.ask("edge", "GET", wire.Path(wire.PathSamples, "edge")+"?key=corp&instance=a", nil))

@@ -35,11 +35,12 @@ func TestStatusListsRuleWithoutTenant(t *testing.T) {
 	n := startIn(t, command.Format4)
 	addGitHubFromFile(t, n)
 	rule := lifecycle.Identity{IDP: "github", Claims: []lifecycle.Claim{{Name: "environment", Value: "ann's"}}}
-	if e := refused(t, n.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "job", JWTs: []string{rule.String()}}), wire.Invalid); !strings.Contains(e.Message, "repository") {
-		t.Errorf("the error does not name the missing claim: %s", e.Message)
-	}
 	// An older leader accepted it, even twice.
 	n.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "job", Kind: lifecycle.Service, Identities: []lifecycle.Identity{rule, rule}}})
+	n.raiseTo(command.Format9)
+	if e := refused(t, n.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "other", JWTs: []string{rule.String()}}), wire.Invalid); !strings.Contains(e.Message, "repository") {
+		t.Errorf("the error does not name the missing claim: %s", e.Message)
+	}
 	wantHints(t, n, "admin", "jwt_rule_invalid",
 		`chancery principal ungrant job --jwt 'github environment=ann'\''s' && chancery principal grant job --jwt 'github repository_id=<ID> environment=ann'\''s'`)
 	wantHints(t, n, "signer", "jwt_rule_invalid")
@@ -54,7 +55,7 @@ func TestStatusListsRuleWithoutTenant(t *testing.T) {
 }
 
 func TestProfilePurposes(t *testing.T) {
-	n := startIn(t, command.Format4)
+	n := start(t)
 	path := func(name string) string { return wire.PathProfiles + "/" + name }
 	for _, tt := range []struct {
 		name         string
@@ -87,15 +88,13 @@ func TestProfilePurposes(t *testing.T) {
 }
 
 func TestStatusListsProviderWithoutKeys(t *testing.T) {
-	for _, format := range []uint64{command.Format4, command.Format5} {
-		n := startIn(t, format)
-		add := addGitHubFromFile(t, n)
-		wantHints(t, n, "admin", "idp_no_keys")
-		add.Replace, add.JWKS = true, `{"keys":[]}`
-		get[wire.Operation](t, n.ask("admin", "POST", wire.PathIDPs, add))
-		wantHints(t, n, "admin", "idp_no_keys", "check the source of its keys: chancery idp show github")
-		if p := get[wire.IDP](t, n.ask("admin", "GET", wire.Path(wire.PathIDP, "github"), nil)); len(p.Keys) != 0 {
-			t.Errorf("format %d: got keys %v, want none", format, p.Keys)
-		}
+	n := start(t)
+	add := addGitHubFromFile(t, n)
+	wantHints(t, n, "admin", "idp_no_keys")
+	add.Replace, add.JWKS = true, `{"keys":[]}`
+	get[wire.Operation](t, n.ask("admin", "POST", wire.PathIDPs, add))
+	wantHints(t, n, "admin", "idp_no_keys", "check the source of its keys: chancery idp show github")
+	if p := get[wire.IDP](t, n.ask("admin", "GET", wire.Path(wire.PathIDP, "github"), nil)); len(p.Keys) != 0 {
+		t.Errorf("got keys %v, want none", p.Keys)
 	}
 }

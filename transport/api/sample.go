@@ -55,14 +55,14 @@ func (c *call) samples() (any, error) {
 	if identity := authority.ActiveTestIdentity(v, con.Name, id); identity != nil {
 		testIdentity = identity.Name
 	}
-	extended := c.query.Has(wire.QueryInstance) && v.Cluster().Format >= command.Format8
+	extended := c.query.Has(wire.QueryInstance)
 	if extended {
 		if set, err = set.WithWithdrawn(v, key, machines); err != nil {
 			return nil, err
 		}
 	}
 	return wire.Samples{Key: string(id), Purpose: key.Purpose, Digest: set.Digest(), Samples: wireSamples(v, set.Samples), Controls: wireSamples(v, set.Controls),
-		TestIdentity: testIdentity, Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: extended && v.Cluster().Format >= command.Format9,
+		TestIdentity: testIdentity, Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: extended,
 		TakesResumption: extended && v.Cluster().Format >= command.Format10, OtherControls: wireSamples(v, selected.OtherControls), HasOtherClients: selected.HasOtherClients,
 		Paused: whyPaused(key)}, nil
 }

@@ -176,25 +176,6 @@ func TestLeaderStoresOnlyValidSamples(t *testing.T) {
 	}
 }
 
-func TestSamplesWaitForTheFormat(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n := startIn(t, command.Format6)
-		n.server.Close() // the fake clock does not advance while a goroutine waits for a socket
-		n.ledger.Must(t, &command.CreateKey{Name: "ci", Purpose: lifecycle.ForToken, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "r",
-			Policy: lifecycle.DefaultPolicy(lifecycle.ForToken, lifecycle.ES256), Instances: []command.Intent{{Node: n.ledger.NodeID(), CKAID: ledgertest.CKAID("ci")}}})
-		n.bind("ci", 1)
-		n.ledger.Must(t, &command.ActivateVersion{Key: "ci", Version: 1})
-		n.recordSamples()
-		if time.Sleep(time.Second); n.store.Calls(hsmtest.OpSign) != 0 {
-			t.Error("a sample was signed before the format was raised")
-		}
-		n.ledger.Must(t, &command.RaiseFormat{Format: command.Format7})
-		if time.Sleep(time.Second); !n.hasSample("ci", 1) {
-			t.Error("an existing key has no sample")
-		}
-	})
-}
-
 func TestSampleIsNotValid(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startInMemory(t)

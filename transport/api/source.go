@@ -32,7 +32,7 @@ func sourceEffects(p *planned, sources []lifecycle.Source) {
 		if s.Kind() == lifecycle.FromIDP && p.v.IDP(s.Name()) != nil {
 			idpRemovalEffects(p.say, p.v, s.Name())
 		}
-		if s.Kind() == lifecycle.FromIDP && p.v.Cluster().Format >= command.Format8 {
+		if s.Kind() == lifecycle.FromIDP {
 			p.say("the keys of %s would stay invalid, even if you add the provider again", s.Name())
 		}
 		if s.Kind() != lifecycle.FromUnrecorded {
@@ -57,13 +57,6 @@ func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any
 		return nil, err
 	}
 	lost := lostSources{before: before, sources: in.Sources, compromised: true}
-	if before.Cluster().Format == command.Format6 {
-		var planned []lifecycle.Source
-		if body, ok := r.Change.(*command.RevokeSources); ok { // a retry has none
-			planned = body.Sources
-		}
-		lost.remainder = c.Service.View().Format6Remainder(in.Sources, planned)
-	}
 	response, err := c.revocation(requested{subject: lost.String()}, r, nil, lost)
 	op, ok := response.(*wire.Operation)
 	if !ok || err != nil {
@@ -73,9 +66,6 @@ func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any
 		if s.Kind() == lifecycle.FromPrincipal {
 			c.describeOwnedKeys(op, before, s.Name())
 		}
-	}
-	if !lost.remainder.Empty() {
-		return nil, partialRevocation(op, lost)
 	}
 	return op, nil
 }
@@ -87,7 +77,6 @@ type lostSources struct {
 	compromised bool
 	ssoOnly     bool   // their principal is limited to single sign-on
 	escalate    string // the command that revokes them as compromised
-	remainder   state.Remainder
 
 	// revokedAt is the time of the change if before already contains it, and otherwise 0.
 	revokedAt lifecycle.Instant
@@ -114,12 +103,11 @@ func (c *call) revocation(a requested, r authority.Result, err error, lost lostS
 func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 	v, now := c.Service.View(), c.now()
 	from := lost.before.DerivedFrom(lost.sources...)
-	d := &wire.Derived{Ended: lost.compromised && lost.remainder.Empty(), Tokens: []string{}, ACMEAccounts: []string{}, JoinTokens: []string{}}
+	d := &wire.Derived{Ended: lost.compromised, Tokens: []string{}, ACMEAccounts: []string{}, JoinTokens: []string{}}
 	for _, t := range from.Tokens {
 		current := v.Token(t.ID)
 		switch {
 		case t.RevokedAt != lost.revokedAt || t.Ended(cmp.Or(lost.revokedAt, now)):
-		case slices.ContainsFunc(lost.remainder.Tokens, func(left *lifecycle.Token) bool { return left.ID == t.ID }):
 		case !lost.compromised && (current == nil || current.RevokedAt != 0 || endsWithSource(t, lost.sources)):
 		case t.Account != nil:
 			d.ACMEAccounts = append(d.ACMEAccounts, t.ID)
@@ -128,9 +116,7 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		}
 	}
 	for _, t := range from.JoinTokens {
-		if !slices.ContainsFunc(lost.remainder.JoinTokens, func(left *lifecycle.JoinToken) bool { return left.ID == t.ID }) {
-			d.JoinTokens = append(d.JoinTokens, t.ID)
-		}
+		d.JoinTokens = append(d.JoinTokens, t.ID)
 	}
 	op.Derived = d
 	if op.BlastRadius != nil && lost.compromised {
@@ -164,11 +150,7 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		c.describeDerivedCertificates(op, lost, from)
 	}
 	if len(op.Warnings) == reported && lost.sources[0].Kind() == lifecycle.FromPerson {
-		warning := "nothing valid was derived from " + lost.String()
-		if v.Cluster().Format < command.Format7 { // no login is recorded
-			warning += ": check the spelling, because an unknown name has the same result"
-		}
-		op.Warnings = append(op.Warnings, warning)
+		op.Warnings = append(op.Warnings, "nothing valid was derived from "+lost.String())
 	}
 	if len(op.Warnings) > reported && !lost.compromised {
 		op.Warnings = append(op.Warnings, "if the credential was stolen, also run: "+lost.escalate)
@@ -245,9 +227,6 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 	if lost.sources[0].Kind() == lifecycle.FromPerson {
 		fate = renewal + ". token revoke --person revokes the person's own. If any belong to services, renew those with a new credential, then use cert revoke --source"
 	}
-	if len(lost.remainder.Tokens)+len(lost.remainder.Uses) > 0 {
-		fate = "stay valid, and some may still renew themselves: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
-	}
 	count := func(sources []lifecycle.Source, which string) (live wire.LiveCertificates) {
 		if len(sources) == 0 {
 			return live
@@ -259,7 +238,7 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 		return live
 	}
 	d.Certificates = count(recorded, "derived from "+lost.String())
-	d.Unrecorded = count(unrecorded, fmt.Sprintf("from before state format %d may be derived from %s; they", command.Format6, lost.String()))
+	d.Unrecorded = count(unrecorded, fmt.Sprintf("from before state format 6 may be derived from %s; they", lost.String()))
 	for _, s := range recorded[:min(len(recorded), maxListedIDs)] {
 		if d.Certificates != (wire.LiveCertificates{}) {
 			op.Next = append(op.Next, "chancery cert list --source "+shell.Quote(s))

@@ -23,6 +23,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/idp/idptest"
 	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -32,7 +33,7 @@ import (
 // enableIssuing lets the node issue certificates; what it announces goes straight into the log.
 func (n *node) enableIssuing() {
 	n.api.Issuing = issuing.New(issuing.Config{Ledger: n.ledger, Signer: n.signer, Propose: func(ctx context.Context, c command.Body) (state.Outcome, error) {
-		return n.ledger.Propose(ctx, n.ledger.Command(c))
+		return n.ledger.Propose(ctx, n.ledger.Command(pkitest.WithoutSalts(n.ledger.View(), c)))
 	}, Journal: n.journal, Logger: slog.New(slog.DiscardHandler),
 		Clock: n.clock.Now, Elapsed: n.elapsed, Bases: func() []string { return []string{"http://pki.test"} }})
 	if err := n.api.Issuing.Recover(context.Background()); err != nil {

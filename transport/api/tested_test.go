@@ -89,10 +89,6 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 	c := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format7})
 	c.pki.Sibling("before")
 	c.pki.Sibling("after")
-	revoke := func(key string) wire.Operation {
-		c.clock.Advance(time.Second)
-		return get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, key), wire.Revoke{Reason: lifecycle.KeyCompromise}))
-	}
 	wantOnlyWarning := func(query string) {
 		t.Helper()
 		report := get[wire.List[wire.KeyRevocation]](t, c.ask("admin", "GET", wire.PathRevocationReport+"?"+query, nil))
@@ -101,16 +97,16 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 		}
 	}
 	stale := c.download(c.pki.Root.KID)
-	c.report(stale, nil)
-	if op := revoke("before"); !strings.Contains(strings.Join(op.Warnings, " "), "not counted") {
-		t.Errorf("warnings = %q, want one about the siblings", op.Warnings)
-	}
+	c.record(&lifecycle.VerifierReport{Files: lifecycle.CRLFiles})
+	c.ledger.Must(t, &command.Revoke{Key: "before", Reason: lifecycle.KeyCompromise})
+	c.clock.Advance(time.Second)
+	c.raiseTo(command.Format9)
 	wantOnlyWarning("key=before")
 	wantOnlyWarning("") // the report on all keys
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
 	planPath := wire.Path(wire.PathRevoke, "after") + "?" + wire.QueryPlan + "=true"
 	plan := get[wire.Operation](t, c.ask("admin", "POST", planPath, wire.Revoke{Reason: lifecycle.KeyCompromise}))
-	op := revoke("after")
+	c.clock.Advance(time.Second)
+	op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "after"), wire.Revoke{Reason: lifecycle.KeyCompromise}))
 	if got := plan.BlastRadius.Consumers; len(got) != 1 || len(op.StillTrusting) != 1 {
 		t.Errorf("the plan lists %+v, but the revocation waits for %+v", got, op.StillTrusting)
 	}

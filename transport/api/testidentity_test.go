@@ -78,29 +78,3 @@ func TestStatusNamesATestIdentityBeforeItIsSuspended(t *testing.T) {
 	n.ledger.Must(t, &command.RaiseFormat{Format: command.Format10})
 	check("is suspended for web", again, 1)
 }
-
-func TestProbeOptionsRequireFormat9(t *testing.T) {
-	n := startIn(t, command.Format8)
-	n.createTokenKey("web")
-	plain := wire.RegisterConsumer{Name: "app", Owner: "o", Keys: []string{"web"}}
-	registration := get[wire.ConsumerRegistration](t, n.ask("admin", "POST", wire.PathConsumers, plain))
-	check := func(e *wire.Error) {
-		t.Helper()
-		if !strings.Contains(e.Message, "--probe-") || !strings.Contains(e.Hint, "chancery cluster raise-format") {
-			t.Errorf("got %q with the hint %q", e.Message, e.Hint)
-		}
-	}
-
-	identity, clientsOnly, noProbe := plain, plain, plain
-	identity.TestIdentity = &wire.TestIdentity{Name: "probe", Audience: "api"}
-	clientsOnly.ClientsOnly = true
-	noProbe.NoProbe = true
-	revision := wire.ETag(n.ledger.View().Consumer("app").Rev)
-	for _, r := range []wire.RegisterConsumer{identity, clientsOnly, noProbe} {
-		check(refused(t, n.ask("admin", "PUT", wire.Path(wire.PathConsumer, "app"), r, "If-Match", revision), wire.FormatTooLow))
-		r.Name = "other"
-		check(refused(t, n.ask("admin", "POST", wire.PathConsumers, r), wire.FormatTooLow))
-	}
-	enrol := wire.Enrol{EnrolmentToken: registration.EnrolmentToken, ProbeKey: "AAAA"}
-	check(refused(t, n.ask("", "POST", wire.Path(wire.PathEnrolConsumer, "app"), enrol), wire.FormatTooLow))
-}

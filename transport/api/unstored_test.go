@@ -14,7 +14,6 @@ import (
 // certificates, which are valid for an hour.
 func newUnstoredCluster(t *testing.T) *pkiCluster {
 	c := newPKICluster(t)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
 	ca := c.ledger.View().CACert("corp", 1, c.pki.Nodes[1])
 	c.ledger.Must(t, &command.ReserveUnstored{Node: ca.Node, KID: ca.KID, Until: c.clock.At().Add(lifecycle.Hour)})
 	return c

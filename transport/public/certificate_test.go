@@ -143,7 +143,7 @@ func TestListsUnderFormerNames(t *testing.T) {
 	p := pkitest.NewPKIWithFormat(t, command.Format4-1, 1)
 	former := p.Corp[0]
 	p.Rename(0, "another name")
-	p.Ledger.Must(t, &command.RaiseFormat{Format: command.Format4})
+	p.Ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
 	q := settleIn(t, p)
 	want := []*pkitest.CA{p.Corp[0], former, p.Root}
 	for rest := q.ask(http.MethodGet, "/crl/corp.pem").Body.Bytes(); len(want) > 0; want = want[1:] {

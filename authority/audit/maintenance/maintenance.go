@@ -1,8 +1,5 @@
 // Package maintenance looks after a node's audit journal in the background. It seals closed
 // segments, watches the sealed files, and deletes them when audit_retention allows it.
-//
-// It does nothing before the cluster reaches state format 5, because until then a node may be
-// downgraded to a release that cannot read sealed segments.
 package maintenance
 
 import (
@@ -16,7 +13,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/background"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 )
 
@@ -67,7 +63,7 @@ func (s *Service) Run(ctx context.Context) {
 		loops.Go(func() {
 			for ctx.Err() == nil {
 				wait := sealEvery
-				if c := s.Ledger.View().Cluster(); c != nil && c.Format >= command.Format5 {
+				if s.Ledger.View().Cluster() != nil {
 					wait = step(ctx)
 				}
 				background.Wait(ctx, wait)

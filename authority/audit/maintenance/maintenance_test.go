@@ -29,9 +29,9 @@ type fixture struct {
 	skew   time.Duration // of this node's clock
 }
 
-func newFixture(t *testing.T, format uint64) *fixture {
+func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, ledger: ledgertest.New(t), dir: t.TempDir()}
-	ledgertest.GenesisIn(t, f.ledger, format, "n1")
+	ledgertest.GenesisIn(t, f.ledger, command.MaxFormat, "n1")
 	clock := func() time.Time { return f.ledger.Clock().Now().Add(f.skew) }
 	j, err := audit.Open(f.dir, audit.Options{Node: "n1", Clock: clock, SegmentBytes: 1000})
 	f.check(err)
@@ -83,18 +83,13 @@ func (f *fixture) sealed() []string {
 	return names
 }
 
-func TestRunSealsFromFormat5(t *testing.T) {
+func TestRunSealsAndChecks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, command.Format4)
+		f := newFixture(t)
 		f.append(20)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go f.Run(ctx)
-		time.Sleep(time.Minute)
-		if _, err := os.Stat(filepath.Join(f.dir, "start.json")); err == nil || len(f.sealed()) > 0 {
-			t.Fatal("the journal was changed while a downgrade is still possible")
-		}
-		f.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
 		time.Sleep(time.Minute)
 		if len(f.sealed()) < 3 || f.Damage() != "" {
 			t.Fatalf("sealed %v, damage %q", f.sealed(), f.Damage())
@@ -137,7 +132,7 @@ func TestRetention(t *testing.T) {
 		"unset meanwhile": {age: 8 * day, change: func(f *fixture) { backUp(f, func() error { f.retain(0); return nil }) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, command.Format5)
+			f := newFixture(t)
 			f.retain(7 * lifecycle.Day)
 			f.skew = c.writeSkew
 			f.append(10)
@@ -162,7 +157,7 @@ func TestRetention(t *testing.T) {
 }
 
 func TestRetentionOnQuietNode(t *testing.T) {
-	f := newFixture(t, command.Format5)
+	f := newFixture(t)
 	f.retain(lifecycle.Day)
 	for range 3 {
 		f.append(1)
@@ -177,7 +172,7 @@ func TestRetentionOnQuietNode(t *testing.T) {
 
 // Restoring a segment, which the hint for damage advises, does not repair a deleted journal.
 func TestDeletedDirectoryIsNotSegmentDamage(t *testing.T) {
-	f := newFixture(t, command.MaxFormat)
+	f := newFixture(t)
 	j, err := audit.Open(filepath.Join(f.dir, "deleted"), audit.Options{Node: "n1", Clock: f.Clock})
 	f.check(err)
 	f.Journal = j

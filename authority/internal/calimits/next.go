@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/pki"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -20,8 +19,8 @@ func RenewalAt(is *lifecycle.Issuer, row *lifecycle.CACert) lifecycle.Instant {
 
 // RootTooShort reports whether a root's ca_validity was raised after its certificate was signed. The
 // cluster then re-signs it at once.
-func RootTooShort(v *state.View, is *lifecycle.Issuer, row *lifecycle.CACert) bool {
-	return is.Kind == lifecycle.RootIssuer && row.Revocation == nil && row.NotAfter < row.NotBefore.Add(is.CAValidity) && v.Cluster().Format >= command.Format6
+func RootTooShort(is *lifecycle.Issuer, row *lifecycle.CACert) bool {
+	return is.Kind == lifecycle.RootIssuer && row.Revocation == nil && row.NotAfter < row.NotBefore.Add(is.CAValidity)
 }
 
 // ParentWidened reports whether an issuing CA's certificate repeats name constraints that the chain above

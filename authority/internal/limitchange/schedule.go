@@ -67,7 +67,7 @@ func rootSchedule(v *state.View, is *lifecycle.Issuer, row *lifecycle.CACert, ch
 	case imported && changed:
 		return schedule{warning: fmt.Sprintf("the certificate of %s is imported, and keeps its limits. To give verifiers the new ones, %s", is.Name, hint.ReplaceRoot)}
 	case imported:
-	case calimits.RootTooShort(v, is, row):
+	case calimits.RootTooShort(is, row):
 		return schedule{
 			warning: fmt.Sprintf("the longer validity re-signs root %s now, with the limits in its settings (%s). %s", is.Name, strings.Join(changes, "; "), distribute),
 			when:    fmt.Sprintf("once they have the re-signed certificate of %s", is.Name),
@@ -88,7 +88,7 @@ func resignHint(v *state.View, is *lifecycle.Issuer, row *lifecycle.CACert) stri
 	days := lifecycle.Milliseconds(row.NotAfter-row.NotBefore)/lifecycle.Day + 1
 	longer := *is
 	longer.CAValidity = days * lifecycle.Day
-	if longer.Check() != nil || !calimits.RootTooShort(v, &longer, row) {
+	if longer.Check() != nil || !calimits.RootTooShort(&longer, row) {
 		return hint.ReplaceRoot
 	}
 	return fmt.Sprintf("chancery issuer set %s --validity %dd", is.Name, days)

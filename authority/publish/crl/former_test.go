@@ -33,7 +33,7 @@ func TestFormerNames(t *testing.T) {
 	if kids := names(0); len(kids) != 1 {
 		t.Errorf("before the format is raised there are lists %v", kids)
 	}
-	f.Ledger.Must(t, &command.RaiseFormat{Format: command.Format4})
+	f.Ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
 	f.tend(0, 1)
 	f.Revoke(revoked.Serial(), lifecycle.KeyCompromise)
 	f.tend(2*time.Second, 2, revoked.Serial())

@@ -57,7 +57,7 @@ func TestFormerName(t *testing.T) {
 	w.Rename(0, "another name")
 	after, today := w.Issue(0, "after.test"), w.Corp[0]
 	w.Revoke(revoked.Serial(), lifecycle.KeyCompromise)
-	w.Ledger.Must(t, &command.RaiseFormat{Format: command.Format4})
+	w.Ledger.Must(t, &command.RaiseFormat{Format: command.Format9})
 	for _, ca := range []*pkitest.CA{former, today} {
 		w.Corp[0] = ca
 		w.Responder(0, 0, key, 20*time.Hour)
