@@ -29,8 +29,8 @@ type Request struct {
 
 	Read string // compose.ReadDigest of the values from which the caller built the change; "" = none
 
-	ClientFormat   uint64 // the newest format whose fields the client knows; 0 = not declared
-	UnversionedSDK bool   // the client may be a CLI or SDK from before ClientFormat
+	ClientFormat          uint64 // the newest format whose fields the client knows; 0 = not declared
+	GoClientWithoutFormat bool   // it declares none, and has Go's default User-Agent, like the SDK before it declared one
 
 	Signature       *ChangeSignature // nil = unsigned
 	OffersSignature bool             // the caller wants to sign even if the cluster does not require it
@@ -326,11 +326,8 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 
 // checkRead refuses a change that the caller built from values that have changed since.
 func (r Request) checkRead(v *state.View, body command.Body) error {
-	if r.Read == "" || compose.MatchesRead(r.Read, body, r.visibleBase(v, body)) {
+	if r.Read == "" || compose.MatchesRead(r.Read, body, v.ReplacedBy(body)) {
 		return nil
-	}
-	if field := r.unknownStoredField(v, body); field != "" { // a retry would read the same values
-		return Refuse(state.PreconditionFailed, upgradeClient, "the stored object has %s, which this client does not know", field)
 	}
 	return Refuse(state.PreconditionFailed, "run the command again", "the object has changed since the request was built from it")
 }

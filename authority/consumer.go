@@ -102,15 +102,10 @@ func (s *Service) UpdateConsumerWith(ctx context.Context, req Request, ifMatch u
 		if err := mayEditConsumer(v, req.Caller, append(r.Keys[:len(r.Keys):len(r.Keys)], c.Keys...)); err != nil {
 			return nil, nil, err
 		}
-		body.Consumer = r // a later plan starts from the request again
-		warnings, err = retainAddedFields(v, req, addedConsumerFields, command.Format6, command.ConsumerRecordOf(c), &body.Consumer)
-		if err != nil {
+		if err := req.checkMayReplace("consumer "+r.Name, command.ConsumerRecordOf(c)); err != nil {
 			return nil, nil, err
 		}
-		if r.TestIdentity == nil && v.TestGrantOf(body) != nil { // the identity was retained for an older client
-			return nil, nil, Refuse(state.Invalid, upgradeClient, "the request would extend the test identity of %s to a new key or enrolment, and this client does not know test identities", r.Name)
-		}
-		warnings = slices.Concat(warnings, testIdentityWarnings(v, body, opts.Enrol), unusableKeyWarnings(v, body))
+		warnings = slices.Concat(testIdentityWarnings(v, body, opts.Enrol), unusableKeyWarnings(v, body))
 		return body, []command.RowRef{state.RefConsumer(c)}, nil
 	})
 	res.Warnings = append(res.Warnings, warnings...)

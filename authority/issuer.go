@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
@@ -275,8 +276,14 @@ func instanceByKey(v *state.View, issuer lifecycle.KeyID, spki []byte) *lifecycl
 // SetProfile adds or replaces a certificate profile.
 func (s *Service) SetProfile(ctx context.Context, req Request, name string, terms lifecycle.ProfileTerms) (Result, error) {
 	var warnings []string
-	requested := terms
+	omitsPurposes := len(terms.ExtendedUsage) == 0
 	r, err := s.change(ctx, req, access.ProfileEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+		current := currentProfileTerms(v, name)
+		if current != nil {
+			if err := req.checkMayReplace("profile "+name, *current); err != nil {
+				return nil, nil, err
+			}
+		}
 		pki.Complete(name, &terms)
 		if err := pki.CheckProfile(&terms); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
@@ -285,16 +292,12 @@ func (s *Service) SetProfile(ctx context.Context, req Request, name string, term
 			return nil, nil, Refuse(state.Invalid, "choose another name", "built-in profile %s cannot be replaced by one with a ca table", name)
 		}
 		c := compose.SetProfile(name, terms)
-		var err error
-		if warnings, err = retainProfileFields(v, req, requested, c); err != nil {
-			return nil, nil, err
+		if current != nil && compose.AllowsAnyPurpose(current) && omitsPurposes && len(c.Terms.ExtendedUsage) > 0 {
+			warnings = []string{"extended_usage is omitted, so profile " + name + " no longer allows any purpose, only " + strings.Join(c.Terms.ExtendedUsage, " and ")}
 		}
 		// A proposal is logged before the command's handler sees it.
 		if err := v.CheckProfileFormat(name, &c.Terms).Err(); err != nil {
 			return nil, nil, err
-		}
-		if len(warnings) > 0 { // the command depends on the stored profile
-			return c, v.BaseReads(c), nil
 		}
 		return c, nil, nil
 	})
@@ -303,6 +306,17 @@ func (s *Service) SetProfile(ctx context.Context, req Request, name string, term
 		r.Warnings = append(r.Warnings, text+`: add extended_usage = ["serverAuth", "clientAuth"], or the purposes that it needs`)
 	}
 	return r, err
+}
+
+// currentProfileTerms returns the settings of the stored or built-in profile, or nil if there is none.
+func currentProfileTerms(v *state.View, name string) *lifecycle.ProfileTerms {
+	if stored := v.Profile(name); stored != nil {
+		return &stored.ProfileTerms
+	}
+	if builtin := pki.Builtin(name); builtin != nil {
+		return &builtin.Terms
+	}
+	return nil
 }
 
 // DropProfile removes a profile. If a built-in one has the same name, it applies again.

@@ -291,22 +291,21 @@ func usePairs(v *state.View, k *lifecycle.Key, intents []command.Intent, pairs m
 // SetPolicy replaces a key's policy. ifMatch is the policy version that the caller has
 // read, 0 = any.
 func (s *Service) SetPolicy(ctx context.Context, req Request, name string, ifMatch uint64, set command.SetPolicy) (Result, error) {
-	var retained, warnings []string
+	var warnings []string
 	r, err := s.changeKey(ctx, req, access.KeyPolicy, name, func(v *state.View, k *lifecycle.Key) (_ command.Body, err error) {
 		if ifMatch != 0 && ifMatch != k.PolicyVersion {
 			return nil, Refuse(state.PreconditionFailed, "chancery key policy get "+name, "the policy of %s is at version %d, yours was made from %d", name, k.PolicyVersion, ifMatch)
 		}
-		set := set // a later plan starts from the request again
-		set.Key = k.ID
-		if retained, err = retainAddedFields(v, req, addedPolicyFields, command.Format5, k.Policy, &set.Policy); err != nil {
+		if err := req.checkMayReplace("the policy of "+name, k.Policy); err != nil {
 			return nil, err
 		}
+		set.Key = k.ID
 		if !slices.Equal(set.Policy.Require, k.Policy.Require) {
 			warnings, err = s.checkProtectionChange(v, k, set.Policy)
 		}
 		return &set, err
 	})
-	r.Warnings = slices.Concat(retained, warnings)
+	r.Warnings = warnings
 	return r, err
 }
 

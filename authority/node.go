@@ -378,16 +378,16 @@ func (s *Service) SetSettingsAndKit(ctx context.Context, req Request, ifMatch ui
 		if ifMatch != 0 && ifMatch != c.Rev {
 			return nil, nil, Refuse(state.PreconditionFailed, "chancery cluster show", "the settings are at revision %d, yours were made from %d", c.Rev, ifMatch)
 		}
+		if err := req.checkMayReplace("the cluster's settings", c.Settings); err != nil {
+			return nil, nil, err
+		}
+		warnings = nil // of an earlier plan
 		settings, err := edit(c.Settings)
 		if err != nil {
 			if _, ok := errors.AsType[*Refusal](err); ok {
 				return nil, nil, err
 			}
 			return nil, nil, Refuse(state.Invalid, "chancery cluster show", "%v", err)
-		}
-		// A CLI that removes a setting of format 6 sets req.Read.
-		if warnings, err = retainAddedFields(v, req, addedSettings, command.Format5, c.Settings, &settings); err != nil {
-			return nil, nil, err
 		}
 		for _, w := range settings.Webhooks {
 			if err := webhook.Check(w); err != nil {

@@ -29,27 +29,57 @@ func fieldPaths(t reflect.Type, prefix string) (paths []string) {
 func TestAddedFieldsAreDeclared(t *testing.T) {
 	for _, c := range []struct {
 		object reflect.Type
-		added  []addedField
-		others int // fields that are as old as their parent, derived, or protected in another way
+		others int // fields that every supported client knows, or that are derived or protected in another way
 	}{
-		{reflect.TypeFor[lifecycle.Settings](), addedSettings, 20},
-		{reflect.TypeFor[lifecycle.Policy](), addedPolicyFields, 23},
-		{reflect.TypeFor[lifecycle.ProfileTerms](), addedProfileFields, 34},
-		{reflect.TypeFor[command.ConsumerRecord](), addedConsumerFields, 12},
-		{reflect.TypeFor[command.PrincipalRecord](), nil, 15}, // see checkMayLiftSSOOnly and resolveRules
-		{reflect.TypeFor[command.AddIDP](), nil, 14},          // see Service.AddIDP
+		{reflect.TypeFor[lifecycle.Settings](), 35},
+		{reflect.TypeFor[lifecycle.Policy](), 27},
+		{reflect.TypeFor[lifecycle.ProfileTerms](), 49},
+		{reflect.TypeFor[command.ConsumerRecord](), 16},
+		{reflect.TypeFor[command.PrincipalRecord](), 15}, // see checkMayLiftSSOOnly and resolveRules
+		{reflect.TypeFor[command.AddIDP](), 14},          // see Service.AddIDP
 		// A request changes only those of an issuer's settings that it contains, but replaces these two.
-		{reflect.TypeFor[lifecycle.NameConstraints](), nil, 8},
-		{reflect.TypeFor[lifecycle.ACMEChallenges](), nil, 3},
+		{reflect.TypeFor[lifecycle.NameConstraints](), 8},
+		{reflect.TypeFor[lifecycle.ACMEChallenges](), 3},
 	} {
-		paths := fieldPaths(c.object, "")
-		if got := len(paths) - len(c.added); got != c.others {
-			t.Errorf("%s has %d undeclared fields, want %d: pass a new field to retainAddedFields, or older clients drop it", c.object, got, c.others)
+		paths, added := fieldPaths(c.object, ""), addedFields[c.object]
+		if got := len(paths) - len(added); got != c.others {
+			t.Errorf("%s has %d undeclared fields, want %d: add a new field to addedFields, or clients of the last release remove it", c.object, got, c.others)
 		}
-		for i, f := range c.added {
-			if !slices.Contains(paths, f.path) || f.retain && strings.Contains(f.path, ".") || i > 0 && f.since < c.added[i-1].since {
-				t.Errorf("%s: %+v does not exist, cannot be retained, or is out of order", c.object, f)
+		for _, f := range added {
+			if !slices.Contains(paths, f.path) || f.since <= command.MinServedFormat {
+				t.Errorf("%s: %+v does not exist, or every supported client knows it", c.object, f)
 			}
+		}
+	}
+}
+
+func TestClientMustKnowEveryStoredField(t *testing.T) {
+	type hook struct {
+		Owners []string `json:"owners,omitempty"`
+	}
+	type object struct {
+		Name  string  `json:"name"`
+		Hooks []*hook `json:"hooks"`
+	}
+	const next = command.MinServedFormat + 1
+	addedFields[reflect.TypeFor[object]()] = []addedField{{"hooks.owners", next}}
+	t.Cleanup(func() { delete(addedFields, reflect.TypeFor[object]()) })
+
+	unset := object{Name: "a", Hooks: []*hook{{}}}
+	set := object{Hooks: []*hook{{}, {Owners: []string{"web"}}}}
+	for name, c := range map[string]struct {
+		format  uint64
+		stored  object
+		refused bool
+	}{
+		"the field is set":      {next - 1, set, true},
+		"the field is not set":  {next - 1, unset, false},
+		"the client knows it":   {next, set, false},
+		"no format is declared": {0, set, false},
+	} {
+		err := Request{ClientFormat: c.format}.checkMayReplace("it", c.stored)
+		if refused := err != nil && strings.Contains(err.Error(), "hooks.owners"); refused != c.refused || (err != nil) != c.refused {
+			t.Errorf("%s: got %v, want a refusal: %t", name, err, c.refused)
 		}
 	}
 }

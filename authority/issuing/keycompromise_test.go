@@ -161,9 +161,7 @@ func TestKeyPairsOfOneRequestShareItsFence(t *testing.T) {
 func TestReporterNeedsNoPermissionOnTheKey(t *testing.T) {
 	c := newCodeCluster(t, command.MaxFormat)
 	c.addAdmin("bo", "corp")
-	req := c.as("bo")
-	req.ClientFormat = command.Format8
-	c.report(req, reportWithKeys, c.ownCertificate("release", 0))
+	c.report(c.as("bo"), reportWithKeys, c.ownCertificate("release", 0))
 	c.wantVersion("release", lifecycle.Compromised)
 	c.wantReported()
 }

@@ -379,12 +379,11 @@ func (c *call) request(body any) (authority.Request, error) {
 	return req, err
 }
 
-// takeClientFormat reads wire.HeaderFormat. SDKs from before that header send Go's default
-// User-Agent. Other programs, such as curl, send exactly the fields that their user wants.
+// takeClientFormat reads wire.HeaderFormat.
 func (c *call) takeClientFormat(req *authority.Request) (err error) {
 	header := c.r.Header.Get(wire.HeaderFormat)
 	if header == "" {
-		req.UnversionedSDK = c.fromUnversionedSDK()
+		req.GoClientWithoutFormat = c.goClientWithoutFormat()
 		return nil
 	}
 	if req.ClientFormat, err = strconv.ParseUint(header, 10, 64); err != nil || req.ClientFormat == 0 {
@@ -393,7 +392,9 @@ func (c *call) takeClientFormat(req *authority.Request) (err error) {
 	return nil
 }
 
-func (c *call) fromUnversionedSDK() bool {
+// goClientWithoutFormat reports whether the request has Go's default User-Agent and no wire.HeaderFormat.
+// That is true of every request from an SDK up to 0.4.0, and of the reads from an SDK up to 0.7.0.
+func (c *call) goClientWithoutFormat() bool {
 	return c.r.Header.Get(wire.HeaderFormat) == "" && strings.HasPrefix(c.r.UserAgent(), "Go-http-client/")
 }
 

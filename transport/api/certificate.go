@@ -402,12 +402,12 @@ func (c *call) certificatesOf() (any, error) {
 
 // filterByChain completes the filters good and unverifiable, which ofStatus cannot tell apart.
 //
-// An SDK that does not declare its format selects certificates for a revocation with the filter good or
-// by serial number, and skips other statuses. It must not miss those whose chain fails.
+// The CLI of 0.7.0 declares no format in a read. It selects certificates for a revocation with the filter good
+// or by serial number, and skips other statuses. It must not miss those whose chain fails.
 func (c *call) filterByChain(items []wire.Certificate) []wire.Certificate {
 	status := c.query.Get(wire.QueryState)
 	switch mayRevoke := status == wire.Good || c.query.Has(wire.QuerySerials); {
-	case mayRevoke && c.fromUnversionedSDK():
+	case mayRevoke && c.goClientWithoutFormat():
 		for i := range items {
 			if items[i].Unrevoked() {
 				items[i].Status = wire.Good

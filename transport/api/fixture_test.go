@@ -218,6 +218,9 @@ func (n *node) ask(as, method, path string, body any, headers ...string) reply {
 	if as != "" {
 		req.Header.Set("Authorization", "Bearer "+secrets[as])
 	}
+	if method != http.MethodGet {
+		req.Header.Set(wire.HeaderFormat, strconv.FormatUint(command.MaxFormat, 10))
+	}
 	for i := 0; i+1 < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])
 	}

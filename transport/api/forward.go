@@ -149,7 +149,7 @@ func (c *call) sendTo(ctx context.Context, addr string) (*http.Response, error) 
 	for _, name := range hopHeaders {
 		req.Header.Del(name)
 	}
-	req.Header.Set("User-Agent", c.r.UserAgent()) // if empty, this suppresses Go's default, which implies an older SDK
+	req.Header.Set("User-Agent", c.r.UserAgent()) // if empty, this suppresses Go's default; see goClientWithoutFormat
 	req.Header[headerForwarded] = []string{c.Node}
 	if c.isVaultLogin() {
 		req.Header.Add(headerForwarded, forwardedVaultLogin)

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -16,39 +15,6 @@ import (
 func (n *node) createTokenKey(name string) {
 	n.ledger.Must(n.t, &command.CreateKey{Name: lifecycle.KeyID(name), Purpose: lifecycle.ForToken, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "test",
 		Policy: lifecycle.DefaultPolicy(lifecycle.ForToken, lifecycle.ES256), Instances: []command.Intent{{Node: n.ledger.NodeID(), CKAID: ledgertest.CKAID(name)}}})
-}
-
-func TestOlderClientKeepsTestIdentity(t *testing.T) {
-	n, path := start(t), wire.Path(wire.PathConsumer, "app")
-	n.createTokenKey("web")
-	n.createTokenKey("other")
-	older := wire.RegisterConsumer{Owner: "o", Keys: []string{"web"}}
-	record := translate.Consumer("app", &older)
-	read := compose.ReadDigest(&command.UpdateConsumer{Consumer: record})
-	record.TestIdentity, record.ClientsOnly = &command.TestIdentity{Name: "probe", Audience: "api"}, true
-	n.ledger.Must(t, &command.RegisterConsumer{Consumer: record})
-	put := func(format string, headers ...string) []string {
-		return append(headers, wire.HeaderFormat, format, "If-Match", wire.ETag(n.ledger.View().Consumer("app").Rev))
-	}
-
-	again := wire.RegisterConsumer{Owner: "o", Keys: []string{"web"}, Enrol: true}
-	_ = refused(t, n.ask("admin", "PUT", path, again, put("8")...), wire.Invalid)
-
-	older.Expect = 2
-	_ = refused(t, n.ask("admin", "PUT", path, older, put("9", wire.HeaderRead, read)...), wire.PreconditionFailed)
-	get[wire.ConsumerRegistration](t, n.ask("admin", "PUT", path, older, put("8", wire.HeaderRead, read)...))
-	if c := n.ledger.View().Consumer("app"); c.Expect != 2 || c.TestIdentity == nil || !c.ClientsOnly {
-		t.Errorf("an older client stored %+v", c)
-	}
-	older.Keys = []string{"web", "other"}
-	get[wire.ConsumerRegistration](t, n.ask("admin", "PUT", path, older, put("8")...))
-	if c := n.ledger.View().Consumer("app"); !c.TestsWith("web") || c.TestsWith("other") {
-		t.Errorf("after an older client added a key, the identity is %+v", c.TestIdentity)
-	}
-	get[wire.ConsumerRegistration](t, n.ask("admin", "PUT", path, older, put("9")...))
-	if c := n.ledger.View().Consumer("app"); c.TestIdentity != nil || c.ClientsOnly {
-		t.Errorf("a current client stored %+v", c)
-	}
 }
 
 func TestStatusNamesATestIdentityBeforeItIsSuspended(t *testing.T) {

@@ -92,10 +92,10 @@ func TestWebhookURLNeedsClusterWrite(t *testing.T) {
 
 func TestOwnerFilterIsNeverDropped(t *testing.T) {
 	n := start(t)
-	put := func(owners []string, header ...string) reply {
+	put := func(owners []string) reply {
 		settings := n.ledger.View().Cluster().Settings
 		settings.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "http://localhost/hook", Kinds: []string{"key"}, Owners: owners}}
-		return n.ask("admin", "PUT", wire.PathCluster, wire.SetCluster{Settings: settings}, append(header, "If-Match", wire.ETag(n.ledger.View().Cluster().Rev))...)
+		return n.ask("admin", "PUT", wire.PathCluster, wire.SetCluster{Settings: settings}, "If-Match", wire.ETag(n.ledger.View().Cluster().Rev))
 	}
 	get[wire.Operation](t, put([]string{"web"}))
 	cluster := n.ledger.View().Cluster()
@@ -107,11 +107,9 @@ func TestOwnerFilterIsNeverDropped(t *testing.T) {
 		return n.ask("admin", "PUT", wire.PathCluster, strings.Replace(string(body), `["web"]`, owners, 1), "If-Match", wire.ETag(cluster.Rev))
 	}
 	for name, r := range map[string]reply{
-		"null":               putJSON(`null`),
-		"an empty owner":     putJSON(`[""]`),
-		"an empty list":      put([]string{}),
-		"an older client":    put(nil, "Chancery-Format", "7"),
-		"an unversioned SDK": put(nil, "User-Agent", "Go-http-client/2.0"),
+		"null":           putJSON(`null`),
+		"an empty owner": putJSON(`[""]`),
+		"an empty list":  put([]string{}),
 	} {
 		if e := refused(t, r, wire.Invalid); !strings.Contains(e.Message, "owners") {
 			t.Errorf("%s: %v", name, e)
@@ -130,27 +128,5 @@ func TestSlackURLWithoutFormatWarns(t *testing.T) {
 		if got := strings.Join(op.Warnings, "\n"); strings.Contains(got, "Slack URL") != want || strings.Contains(got, "hush") {
 			t.Errorf("format %q: got the warnings %q", format, got)
 		}
-	}
-}
-
-func TestOnlyCurrentClientRemovesWebhookFormat(t *testing.T) {
-	n := start(t)
-	put := func(format lifecycle.WebhookFormat, header, value string) reply {
-		cluster := n.ledger.View().Cluster()
-		settings := cluster.Settings
-		settings.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "http://localhost/hook", Kinds: []string{"key"}, Format: format}}
-		return n.ask("admin", "PUT", wire.PathCluster, wire.SetCluster{Settings: settings}, "If-Match", wire.ETag(cluster.Rev), header, value)
-	}
-	get[wire.Operation](t, put(lifecycle.WebhookSlack, wire.HeaderFormat, "8"))
-
-	for header, value := range map[string]string{wire.HeaderFormat: "7", "User-Agent": "Go-http-client/2.0"} {
-		if e := refused(t, put("", header, value), wire.Invalid); !strings.Contains(e.Message, "webhooks.format") {
-			t.Errorf("%s %s: got %v, want an error that names webhooks.format", header, value, e)
-		}
-	}
-
-	get[wire.Operation](t, put("", wire.HeaderFormat, "8"))
-	if got := n.ledger.View().Cluster().Settings.Webhooks[0].Format; got != "" {
-		t.Errorf("format = %q after its removal", got)
 	}
 }
