@@ -92,8 +92,7 @@ func (s *Service) revalidate(ctx context.Context, e *cachedCanaries, r canaryReq
 		if err == nil || errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
-		// An older node rejects a request without items, but signs again. A node that may no
-		// longer sign rejects both requests.
+		// A node that may no longer sign rejects the next request too.
 	}
 	select {
 	case e.slots <- struct{}{}:

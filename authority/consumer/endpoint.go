@@ -11,9 +11,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// unnamedTarget stands for the probe of an agent that reports no endpoints.
-const unnamedTarget = "(probe of an older agent)"
-
 // An Endpoint is how one address or command responded to a probe.
 type Endpoint struct {
 	Target string
@@ -36,6 +33,12 @@ func (p *Probe) hasEndpoints() bool { return p != nil && len(p.Endpoints) > 0 }
 
 func (p *Probe) isPending() bool {
 	return p != nil && slices.ContainsFunc(p.Endpoints, func(e Endpoint) bool { return e.Pending })
+}
+
+// isRetraction reports whether the statement only takes back the machine's files. No other statement has a
+// probe without endpoints.
+func (st *Statement) isRetraction() bool {
+	return st.NoFiles && st.Probe.Inconclusive != "" && st.Probe.longestList() == 0
 }
 
 func checkEndpoints(endpoints []Endpoint) error {
@@ -73,7 +76,6 @@ func (s *Service) addProbe(v *state.View, st *Statement, previous, report *lifec
 				return err
 			}
 			round = &read.Round
-			round.IgnoreTestRejections()
 		}
 		report.Probe = v.MergeProbe(previous.Probe, round, s.now())
 		return nil
@@ -105,12 +107,6 @@ func endpointsOf(st *Statement, previous *lifecycle.VerifierReport) (endpoints [
 		return nil, false
 	case p == nil:
 		return nil, true
-	case !st.NoFiles || p.Inconclusive == "" || p.longestList() > 0:
-		// An older agent has taken over. Its one probe must not clear what several endpoints have accepted.
-		if len(previous.Endpoints) > 1 && len(previous.Probe.Accepted) > 0 {
-			return []Endpoint{{Target: unnamedTarget, Result: *p}}, true
-		}
-		return nil, false
 	}
 	for _, e := range previous.Endpoints {
 		if !e.IsRemoved() {

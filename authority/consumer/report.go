@@ -33,6 +33,8 @@ func checkReport(v *state.View, st *Statement) error {
 		return invalid("a probe can report at most %d samples and controls", lifecycle.MaxReportItems)
 	case p.hasEndpoints():
 		return checkEndpoints(p.Endpoints)
+	case !st.isRetraction(): // ignoring only the probe could hide that the service accepts a revoked sample
+		return authority.Refuse(state.Invalid, "upgrade the verifier agent on this machine", "the report was not recorded, because its probe lists no endpoints")
 	}
 	return nil
 }

@@ -192,7 +192,8 @@ func TestProbeRecordsAcceptedSampleBelowSubordinate(t *testing.T) {
 		}
 		consumers := consumer.New(consumer.Config{Ledger: c.log, Audit: c.openJournal(), Clock: c.now})
 		must(consumers.Confirm(t.Context(), consumer.Statement{Consumer: "web", Instance: "a", Key: "low", NoFiles: true,
-			Probe: &consumer.Probe{Accepted: []consumer.ProbedSample{{KID: c.ca("low").KID, Serial: serial.String()}}}}))
+			Probe: &consumer.Probe{Endpoints: []consumer.Endpoint{{Target: "tls://localhost:443",
+				Result: consumer.Probe{Accepted: []consumer.ProbedSample{{KID: c.ca("low").KID, Serial: serial.String()}}}}}}}))
 		got := c.View().Confirmation("web", "low", "a").Reported().Probe
 		if got == nil || len(got.Accepted) != 1 || got.Accepted[0].KID != c.ca(cause).KID || got.Accepted[0].Index != 0 {
 			t.Errorf("got the probe %+v, want an accepted sample of %s", got, cause)

@@ -50,7 +50,7 @@ type VerifierReport struct {
 	CoversSiblings bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
 
 	// Endpoints has the result for each probed address or command. Probe then summarizes them, without the
-	// rejections. Released agents report none. From Format 9 on.
+	// rejections. From Format 9 on.
 	Endpoints []ProbedEndpoint `cbor:"6,keyasint,omitempty" json:",omitempty"`
 }
 

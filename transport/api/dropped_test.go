@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,11 @@ func (c edgeCluster) download(roots ...string) *wire.LoadedCRLs {
 		}
 	}
 	return files
+}
+
+// atOneEndpoint returns the report of an agent that has probed one endpoint with this result.
+func atOneEndpoint(result wire.ProbeReport) *wire.ProbeReport {
+	return &wire.ProbeReport{Endpoints: []wire.EndpointReport{{Target: "tls://localhost:443", Result: result}}}
 }
 
 func (c edgeCluster) report(files *wire.LoadedCRLs, probe *wire.ProbeReport) wire.Confirmed {
@@ -92,25 +98,23 @@ func TestCertificateRevocationIsConfirmed(t *testing.T) {
 		t.Error("a scheduled CRL was recorded")
 	}
 
-	c.report(files, &wire.ProbeReport{Rejected: sampleOf(first), Controls: controls})
+	c.report(files, atOneEndpoint(wire.ProbeReport{Rejected: sampleOf(first), Controls: controls}))
 	c.wantState(op, query, lifecycle.VerifierTested)
 	c.wantState(later, laterQuery, lifecycle.VerifierLoaded)
-	c.report(files, &wire.ProbeReport{Accepted: sampleOf(second), Controls: controls})
+	c.report(files, atOneEndpoint(wire.ProbeReport{Accepted: sampleOf(second), Controls: controls}))
 	c.report(files, nil) // dropping the probe hides nothing
 	c.wantState(later, laterQuery, lifecycle.VerifierTrusts)
-	c.report(files, &wire.ProbeReport{Rejected: sampleOf(second)}) // a service that rejects everything
+	c.report(files, atOneEndpoint(wire.ProbeReport{Rejected: sampleOf(second)})) // a service that rejects everything
 	c.wantState(later, laterQuery, lifecycle.VerifierTrusts)
 	other := c.pki.Issue(2, "c.test")
 	c.revoke(other)
-	c.report(files, &wire.ProbeReport{Rejected: sampleOf(other), Controls: controls}) // it is on another CRL
+	c.report(files, atOneEndpoint(wire.ProbeReport{Rejected: sampleOf(other), Controls: controls})) // it is on another CRL
 	c.wantState(later, laterQuery, lifecycle.VerifierTrusts)
-	c.report(nil, &wire.ProbeReport{Rejected: sampleOf(second), Controls: controls})
+	c.report(nil, atOneEndpoint(wire.ProbeReport{Rejected: slices.Concat(sampleOf(first), sampleOf(second)), Controls: controls}))
 	c.wantState(op, query, lifecycle.VerifierTested)
 
-	c.report(nil, &wire.ProbeReport{Inconclusive: "timeout"})
-	c.wantState(op, query, lifecycle.VerifierSilent)
-	c.report(nil, &wire.ProbeReport{}) // there is nothing left to probe with
-	c.wantState(op, query, lifecycle.VerifierTested)
+	c.report(nil, atOneEndpoint(wire.ProbeReport{Inconclusive: "timeout"}))
+	c.wantState(op, query, lifecycle.VerifierTested) // earlier results stand during an outage
 	c.report(files, nil)
 	c.wantState(op, query, lifecycle.VerifierLoaded)
 

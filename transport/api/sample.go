@@ -55,15 +55,13 @@ func (c *call) samples() (any, error) {
 	if identity := authority.ActiveTestIdentity(v, con.Name, id); identity != nil {
 		testIdentity = identity.Name
 	}
-	extended := c.query.Has(wire.QueryInstance)
-	if extended {
-		if set, err = set.WithWithdrawn(v, key, machines); err != nil {
-			return nil, err
-		}
+	if set, err = set.WithWithdrawn(v, key, machines); err != nil {
+		return nil, err
 	}
+	// An agent of 0.7.0 reports details and endpoints only if Extended and ByEndpoint are set.
 	return wire.Samples{Key: string(id), Purpose: key.Purpose, Digest: set.Digest(), Samples: wireSamples(v, set.Samples), Controls: wireSamples(v, set.Controls),
-		TestIdentity: testIdentity, Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: extended,
-		TakesResumption: extended && v.Cluster().Format >= command.Format10, OtherControls: wireSamples(v, selected.OtherControls), HasOtherClients: selected.HasOtherClients,
+		TestIdentity: testIdentity, Extended: true, Withdrawn: wireSamples(v, set.Withdrawn), ByEndpoint: true,
+		TakesResumption: v.Cluster().Format >= command.Format10, OtherControls: wireSamples(v, selected.OtherControls), HasOtherClients: selected.HasOtherClients,
 		Paused: whyPaused(key)}, nil
 }
 
@@ -77,12 +75,8 @@ func whyPaused(key *lifecycle.Key) string {
 	return ""
 }
 
-// askingMachines returns the last report of the caller's machine. An older agent does not send its name,
-// and can be any of them.
+// askingMachines returns the last report of the caller's machine, if it has one.
 func (c *call) askingMachines(con *lifecycle.Consumer, key lifecycle.KeyID) []*lifecycle.Confirmation {
-	if !c.query.Has(wire.QueryInstance) {
-		return c.snap.ConfirmationsOf(con.Name, key)
-	}
 	if row := c.snap.Confirmation(con.Name, key, consumer.InstanceOf(c.caller, c.query.Get(wire.QueryInstance))); row != nil {
 		return []*lifecycle.Confirmation{row}
 	}

@@ -340,7 +340,7 @@ func TestSSHSamples(t *testing.T) {
 	probe := func(report wire.ProbeReport, want lifecycle.VerifierState) {
 		t.Helper()
 		report.Controls = []string{n.kid("ci", 1)} // a rejection counts only beside an accepted control
-		get[wire.Confirmed](t, n.ask("servers", "POST", wire.Path(wire.PathConfirmations, "servers"), wire.ConfirmTrustSet{Key: "ci-ssh", Instance: "a", NoFiles: true, Probe: &report}))
+		get[wire.Confirmed](t, n.ask("servers", "POST", wire.Path(wire.PathConfirmations, "servers"), wire.ConfirmTrustSet{Key: "ci-ssh", Instance: "a", NoFiles: true, Probe: atOneEndpoint(report)}))
 		items := get[wire.List[wire.KeyRevocation]](t, n.ask("admin", "GET", wire.PathRevocationReport+"?key=ci-ssh", nil)).Items
 		if len(items) != 1 || len(items[0].Verifiers) != 1 || items[0].Verifiers[0].State != want {
 			t.Errorf("report = %+v, want %s", items, want)
@@ -367,7 +367,7 @@ func TestSSHSamplesKeepALoginOfTheMachine(t *testing.T) {
 	leaked, valid, laptop, desktop := sign("ada"), sign("ada"), sign("stranger"), sign("stranger")
 	n.revokeSerial("ci-ssh", leaked, lifecycle.KeyCompromise)
 	report := wire.ProbeReport{Controls: []string{kid}, Rejected: []wire.SampleID{{KID: kid, Serial: leaked}}}
-	get[wire.Confirmed](t, n.ask("servers", "POST", wire.Path(wire.PathConfirmations, "servers"), wire.ConfirmTrustSet{Key: "ci-ssh", Instance: "a", NoFiles: true, Probe: &report}))
+	get[wire.Confirmed](t, n.ask("servers", "POST", wire.Path(wire.PathConfirmations, "servers"), wire.ConfirmTrustSet{Key: "ci-ssh", Instance: "a", NoFiles: true, Probe: atOneEndpoint(report)}))
 	wantSamples(t, "after the rejection", samples("&instance=a"), []string{leaked}, []string{valid})
 
 	n.revokeSerial("ci-ssh", laptop, lifecycle.PrivilegeWithdrawn)

@@ -27,7 +27,7 @@ func TestWaitForTested(t *testing.T) {
 	server, client := c.pki.Issue(1, "db.test"), c.pki.IssueClient(1, "a.test")
 	ofServer, ofClient := c.revoke(server), c.revoke(client)
 	files := c.download(c.pki.Root.KID)
-	for _, probe := range []*wire.ProbeReport{nil, {Rejected: sampleOf(client), Controls: []string{client.Issuer.KID}}} {
+	for _, probe := range []*wire.ProbeReport{nil, atOneEndpoint(wire.ProbeReport{Rejected: sampleOf(client), Controls: []string{client.Issuer.KID}})} {
 		c.report(files, probe)
 		r := c.ask("admin", "GET", testedPath(ofClient), nil)
 		if op := get[wire.Operation](t, r); op.Has(wire.Tested) != (probe != nil) || (r.status == accepted) != (probe == nil) {
@@ -59,34 +59,47 @@ func TestAcceptedSampleIsOfferedAgain(t *testing.T) {
 	c := newEdgeCluster(t)
 	leaked := c.pki.IssueClient(1, "api.test")
 	c.revoke(leaked)
-	c.report(nil, &wire.ProbeReport{Accepted: sampleOf(leaked)})
+	c.report(nil, atOneEndpoint(wire.ProbeReport{Accepted: sampleOf(leaked)}))
 	for _, name := range "abcdefgh" {
 		c.revoke(c.pki.IssueClient(1, string(name)+".test"))
 	}
-	for query, want := range map[string]bool{"&instance=a": true, "&instance=b": false, "": true} {
+	for query, want := range map[string]bool{"&instance=a": true, "&instance=b": false, "": false} {
 		got := get[wire.Samples](t, c.ask("edge", "GET", wire.Path(wire.PathSamples, "edge")+"?key=corp"+query, nil))
 		offered := slices.ContainsFunc(got.Samples, func(s wire.Sample) bool { return s.SampleID == sampleOf(leaked)[0] })
-		if offered != want || got.Extended != (query != "") {
-			t.Errorf("%q: offered = %t, extended = %t", query, offered, got.Extended)
+		if offered != want {
+			t.Errorf("%q: offered = %t", query, offered)
 		}
 	}
 }
 
-func TestProbeBeforeFormat8(t *testing.T) {
-	c := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format7})
+func TestProbeWithoutEndpointsIsRefused(t *testing.T) {
+	c := newEdgeCluster(t)
 	leaf := c.pki.IssueClient(1, "a.test")
 	op, query := c.revoke(leaf), "certificate="+leaf.Serial().String()
-	if get[wire.Samples](t, c.ask("edge", "GET", wire.Path(wire.PathSamples, "edge")+"?key=corp&instance=a", nil)).Extended {
-		t.Error("the agent is told to send fields that an older leader refuses")
+	files := c.download(c.pki.Root.KID)
+	rejects := wire.ProbeReport{Rejected: sampleOf(leaf), Controls: []string{leaf.Issuer.KID}}
+	for _, probe := range []wire.ProbeReport{rejects, {Accepted: sampleOf(leaf), Inconclusive: "timeout"}, {}} {
+		for _, report := range []wire.ConfirmTrustSet{{CRLs: files}, {NoFiles: true}} {
+			report.Key, report.Instance, report.Probe = "corp", "a", &probe
+			e := refused(t, c.ask("edge", "POST", wire.Path(wire.PathConfirmations, "edge"), report), wire.Invalid)
+			if !strings.Contains(e.Hint, "upgrade the verifier agent") {
+				t.Errorf("got %+v, want a hint to upgrade", e)
+			}
+		}
 	}
-	c.report(c.download(c.pki.Root.KID), &wire.ProbeReport{Rejected: sampleOf(leaf), Controls: []string{leaf.Issuer.KID}})
-	c.wantState(op, query, lifecycle.VerifierTested)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
+	if row := c.ledger.View().Confirmation("edge", "corp", "a"); row != nil {
+		t.Errorf("a refused report was recorded: %+v", row)
+	}
+
+	if s := get[wire.Samples](t, c.ask("edge", "GET", wire.Path(wire.PathSamples, "edge")+"?key=corp&instance=a", nil)); !s.Extended || !s.ByEndpoint {
+		t.Errorf("an agent of 0.7.0 would report no endpoints: %+v", s)
+	}
+	c.report(files, atOneEndpoint(rejects))
 	c.wantState(op, query, lifecycle.VerifierTested)
 }
 
 func TestConsumersOfSiblingCAs(t *testing.T) {
-	c := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format7})
+	c := newEdgeClusterIn(t, command.Format7)
 	c.pki.Sibling("before")
 	c.pki.Sibling("after")
 	wantOnlyWarning := func(query string) {
@@ -130,7 +143,7 @@ func TestSiblingConsumerWithoutCRLs(t *testing.T) {
 	op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "mesh"), wire.Revoke{Reason: lifecycle.KeyCompromise}))
 	c.wantState(op, "key=mesh", lifecycle.VerifierSilent)
 
-	c.report(nil, &wire.ProbeReport{Controls: []string{c.pki.Corp[1].KID}})
+	c.report(nil, atOneEndpoint(wire.ProbeReport{Controls: []string{c.pki.Corp[1].KID}}))
 	// No machine is left that could confirm the revocation.
 	_ = refused(t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed&within=1ms", nil), wire.IllegalTransition)
 	op = get[wire.Operation](t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID), nil))

@@ -75,8 +75,8 @@ func TestTrustMapFollowsCertificateRevocations(t *testing.T) {
 		}
 	}
 	leaked, held := c.pki.IssueClient(1, "a.test"), c.pki.IssueClient(1, "b.test")
-	probe := &wire.ProbeReport{Controls: []string{leaked.Issuer.KID}}
-	reload := func() { c.report(c.download(c.pki.Root.KID), probe) }
+	probe := wire.ProbeReport{Controls: []string{leaked.Issuer.KID}}
+	reload := func() { c.report(c.download(c.pki.Root.KID), atOneEndpoint(probe)) }
 	reload()
 	check("with nothing to reject", wire.TrustLoaded)
 	c.revoke(leaked)
@@ -97,13 +97,15 @@ func TestTrustMapFollowsCertificateRevocations(t *testing.T) {
 
 func TestTrustMapDoesNotShowServerCertificateAsTested(t *testing.T) {
 	c := newEdgeCluster(t)
-	server, client := c.pki.Issue(1, "db.test"), c.pki.IssueClient(1, "a.test")
-	items := []command.RevokeItem{{Serial: server.Serial(), Reason: lifecycle.Superseded}, {Serial: client.Serial(), Reason: lifecycle.Superseded}}
-	slices.SortFunc(items, func(a, b command.RevokeItem) int { return slices.Compare(a.Serial[:], b.Serial[:]) })
-	c.ledger.Must(t, &command.RevokeCertificates{Items: items})
-	c.report(c.download(c.pki.Root.KID), &wire.ProbeReport{Rejected: sampleOf(client), Controls: []string{client.Issuer.KID}})
+	c.revoke(c.pki.Issue(1, "db.test"))
+	client := c.pki.IssueClient(1, "a.test")
+	accepts := atOneEndpoint(wire.ProbeReport{Controls: []string{client.Issuer.KID}})
+	accepts.Endpoints[0].AcceptedControls = sampleOf(client) // so its rejection stands for the earlier revocation
+	c.report(c.download(c.pki.Root.KID), accepts)
+	c.revoke(client)
+	c.report(c.download(c.pki.Root.KID), atOneEndpoint(wire.ProbeReport{Rejected: sampleOf(client), Controls: []string{client.Issuer.KID}}))
 	got := c.trustNodes("admin")["corp"].Verifiers
-	if len(got) != 1 || got[0].State != wire.TrustLoaded || !strings.Contains(got[0].Detail, "not only for clients") {
+	if len(got) != 1 || got[0].State != wire.TrustLoaded || !strings.Contains(got[0].Detail, "may accept it from a server") {
 		t.Errorf("got %+v, want loaded because of the server certificate", got)
 	}
 }

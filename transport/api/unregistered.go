@@ -34,7 +34,7 @@ func (c *call) unregisteredWarnings() []string {
 	if len(missing) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("unregistered clients of %s are not listed: unreachable, or running an older release; see chancery node list", strings.Join(missing, ", "))}
+	return []string{fmt.Sprintf("unregistered clients of %s are not listed, because there was no response; see chancery node list", strings.Join(missing, ", "))}
 }
 
 // collectUnregistered queries all nodes in parallel, once per request.

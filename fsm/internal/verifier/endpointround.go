@@ -208,9 +208,6 @@ func (r *Round) applyAcceptances(e *lifecycle.ProbedEndpoint) (undecided []strin
 	return undecided
 }
 
-// IgnoreTestRejections is for an agent that does not report which certificates its service had accepted.
-func (r *Round) IgnoreTestRejections() { r.applyAcceptances(new(lifecycle.ProbedEndpoint)) }
-
 // markMissing makes the earlier rejections of certificates stop counting at a time, if not earlier. Merge
 // replaces those that the round repeats. It spares the CA keys whose next test is undecided.
 func markMissing(rejected []lifecycle.ProbedSample, undecided []string, at lifecycle.Instant) []lifecycle.ProbedSample {
