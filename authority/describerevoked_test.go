@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -29,7 +30,7 @@ func TestCAIsMeant(t *testing.T) {
 	if c, err := pki.Ledger.View().Certificate(ca); err != nil || c.Revocation != nil {
 		t.Fatalf("%+v, %v", c, err)
 	}
-	if _, err := s.RevokeCACertificates(ctx, as("admin"), "root", item(lifecycle.Superseded)); err != nil {
+	if _, err := s.RevokeCertificatesWith(ctx, as("admin"), "root", item(lifecycle.Superseded), authority.RevokeOptions{CA: true}); err != nil {
 		t.Error(err)
 	}
 	if _, err := s.RevokeCertificates(ctx, as("admin"), "root", item(lifecycle.CACompromise)); err != nil {

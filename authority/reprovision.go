@@ -198,9 +198,3 @@ func whyNoNewVersion(v *state.View, k *lifecycle.Key, n *lifecycle.Node, gone []
 	}
 	return "", ""
 }
-
-// PlanReprovision returns what Reprovision would do, and changes nothing.
-func (s *Service) PlanReprovision(ctx context.Context, req Request, spec ReprovisionSpec) ([]Reprovisioned, error) {
-	req.DryRun = true
-	return s.Reprovision(ctx, req, spec)
-}

@@ -45,7 +45,9 @@ func TestReprovision(t *testing.T) {
 	}
 	node := authority.ReprovisionSpec{Node: "node2", Comment: "new HSM"}
 	before := f.ledger.View().Position().Index
-	plan, err := f.service.PlanReprovision(ctx, as("admin"), node)
+	dryRun := as("admin")
+	dryRun.DryRun = true
+	plan, err := f.service.Reprovision(ctx, dryRun, node)
 	if err != nil || len(plan) != 3 || f.ledger.View().Position().Index != before {
 		t.Fatalf("plan = %+v, %v", plan, err)
 	}

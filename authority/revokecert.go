@@ -81,11 +81,6 @@ func idOf(c *lifecycle.Certificate) lifecycle.UntrackedID {
 	return lifecycle.UntrackedID{KID: c.IssuerKID, Serial: lifecycle.NewRawSerial(c.Serial[:])}
 }
 
-// RevokeCACertificates is RevokeCertificates for CA certificates too.
-func (s *Service) RevokeCACertificates(ctx context.Context, req Request, issuer string, items []command.RevokeItem) (Result, error) {
-	return s.RevokeCertificatesWith(ctx, req, issuer, items, RevokeOptions{CA: true})
-}
-
 // ReleaseCertificates removes certificates of one issuer that are on hold from its CRLs.
 func (s *Service) ReleaseCertificates(ctx context.Context, req Request, issuer string, serials []lifecycle.Serial, comment string) (Result, error) {
 	return s.ReleaseSelection(ctx, req, CertificateSelection{Issuer: issuer, Serials: serials}, comment)

@@ -16,21 +16,6 @@ func SegmentNames(dir string) (names []string, err error) {
 	return names, err
 }
 
-// CopySegment copies the whole lines of a segment. It leaves out reserved space, and a line
-// that is being written.
-func CopySegment(w io.Writer, dir, name string) error {
-	f, err := openSegment(dir, segment{name: name, plain: true})
-	if err != nil {
-		return err
-	}
-	defer f.Close() // read only
-	if f.sealed != nil {
-		_, err := io.Copy(w, f.sealed.lines())
-		return err
-	}
-	return copyLines(w, f.file, name)
-}
-
 func copyLines(w io.Writer, f io.Reader, name string) error {
 	buf := make([]byte, 2*maxLineBytes) // whole lines are written, and the rest is moved to the beginning
 	for kept := 0; ; {

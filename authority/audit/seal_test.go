@@ -92,7 +92,14 @@ func allLines(t testing.TB, dir string) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	for _, name := range must(SegmentNames(dir)) {
-		if err := CopySegment(&b, dir, name); err != nil {
+		r := must(OpenSegment(dir, name))
+		var err error
+		if size, _, sealed := r.Sealed(); sealed {
+			_, err = b.ReadFrom(io.NewSectionReader(r, 0, size))
+		} else {
+			err = r.Copy(&b)
+		}
+		if err := errors.Join(err, r.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -134,13 +134,6 @@ func (v *Validity) RenewalOfImported(id lifecycle.UntrackedID, row *lifecycle.Ce
 	return r, v.Err()
 }
 
-// Late reports whether cert is late unless it has a successor that its row does not record.
-//
-// Deprecated: use RenewalOf, which also searches for such a successor.
-func (v *Validity) Late(cert *lifecycle.Certificate) bool {
-	return v.unreplaced(cert, cert.Replaces != nil).Late
-}
-
 // unreplaced describes a certificate without a successor.
 func (v *Validity) unreplaced(cert *lifecycle.Certificate, inSeries bool) CertificateRenewal {
 	now, listedUntil := v.cluster.Now, cert.NotAfter

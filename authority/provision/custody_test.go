@@ -437,7 +437,9 @@ func TestCompromiseExposesRevokedCopy(t *testing.T) {
 	if got := c.View().Version(sharedKey, 1).Shared.Exposed; err != nil || !slices.Contains(got, n.id) {
 		t.Errorf("exposed on %v (%v), want %s", got, err, n.name)
 	}
-	if again := must(c.PlanReprovision(t.Context(), asAdmin, spec)); len(again) > 0 {
+	dryRun := asAdmin
+	dryRun.DryRun = true
+	if again := must(c.Reprovision(t.Context(), dryRun, spec)); len(again) > 0 {
 		t.Errorf("a retry would change %+v", again)
 	}
 }

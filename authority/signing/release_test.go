@@ -287,13 +287,18 @@ func TestAlgorithms(t *testing.T) {
 		if s.KID != i.KID || s.Version != 1 || s.Node != f.ledger.NodeID() || s.Kind != lifecycle.InputMessage || s.Hash != alg.Hash() || s.Position.Index == 0 {
 			t.Errorf("signature = %+v", s.Signature)
 		}
-		d, err := signing.Verify(f.ledger.View(), string(name), "", hello, s.Bytes)
+		d, err := f.verify(lifecycle.KeyID(name), "", hello, s.Bytes)
 		if err != nil || !d.Valid || !d.Trusted || d.KID != i.KID {
 			t.Errorf("verdict = %+v, %v", d, err)
 		}
 	}
 	_, err := f.signer.Sign(ctx, f.request("ci-eddsa"), []signing.Input{{Digest: make([]byte, 32)}})
 	code(t, err, "input_refused")
+}
+
+func (f *fixture) verify(key lifecycle.KeyID, kid string, in signing.Input, sig []byte) (signing.Verdict, error) {
+	v := f.ledger.View()
+	return signing.VerifyEncoded(v, v.Key(key), kid, in, func(lifecycle.Algorithm) []byte { return sig })
 }
 
 func TestVerdicts(t *testing.T) {
@@ -305,7 +310,7 @@ func TestVerdicts(t *testing.T) {
 	sig := items[0].Bytes
 	verdict := func() signing.Verdict {
 		t.Helper()
-		d, err := signing.Verify(f.ledger.View(), "ci", items[0].KID, hello, sig)
+		d, err := f.verify("ci", items[0].KID, hello, sig)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -314,17 +319,14 @@ func TestVerdicts(t *testing.T) {
 	if d := verdict(); !d.Valid || !d.Trusted {
 		t.Errorf("good = %+v", d)
 	}
-	if d, err := signing.Verify(f.ledger.View(), "ci", "", signing.Input{Message: []byte("other")}, sig); err != nil || d.Valid || d.Why == "" {
+	if d, err := f.verify("ci", "", signing.Input{Message: []byte("other")}, sig); err != nil || d.Valid || d.Why == "" {
 		t.Errorf("another message = %+v, %v", d, err)
 	}
-	if _, err := signing.Verify(f.ledger.View(), "none", "", hello, sig); err == nil {
-		t.Error("no key, and a verdict")
-	}
 	sum := sha256.Sum256(hello.Message)
-	if d, err := signing.Verify(f.ledger.View(), "ci", "", signing.Input{Digest: sum[:]}, sig); err != nil || !d.Valid {
+	if d, err := f.verify("ci", "", signing.Input{Digest: sum[:]}, sig); err != nil || !d.Valid {
 		t.Errorf("by digest = %+v, %v", d, err)
 	}
-	_, err = signing.Verify(f.ledger.View(), "ci", "", signing.Input{Digest: sum[:7]}, sig)
+	_, err = f.verify("ci", "", signing.Input{Digest: sum[:7]}, sig)
 	code(t, err, "bad_digest")
 	f.ledger.Must(t, &command.DeactivateVersion{Key: "ci", Version: 1})
 	if d := verdict(); !d.Trusted {

@@ -24,18 +24,8 @@ type Verdict struct {
 	Sample     bool   // the message is the key pair's sample, which is never trusted
 }
 
-// Verify finds the instance that made a signature: the named one, or any that was ever
-// published for the key.
-func Verify(v *state.View, key, kid string, in Input, sig []byte) (Verdict, error) {
-	k, err := authority.FindKey(v, key)
-	if err != nil {
-		return Verdict{}, err
-	}
-	return VerifyEncoded(v, k, kid, in, func(lifecycle.Algorithm) []byte { return sig })
-}
-
-// VerifyEncoded is Verify for a signature whose encoding depends on the algorithm. Each version is tried
-// with its own algorithm.
+// VerifyEncoded finds the instance that made a signature: the named one, or any that was ever published
+// for the key. Each version is tried with its own algorithm, and sig returns the encoding for it.
 func VerifyEncoded(v *state.View, k *lifecycle.Key, kid string, in Input, sig func(lifecycle.Algorithm) []byte) (Verdict, error) {
 	inputs := map[lifecycle.Algorithm][]byte{}
 	var unfit error

@@ -87,7 +87,7 @@ func TestScopeRules(t *testing.T) {
 			t.Errorf("rule '%s' was accepted", text)
 		}
 	}
-	if !mustParseRule(t, "p exact scope has a").Meets(mustParseRule(t, `p exact scope="a b"`)) {
+	if !mustParseRule(t, "p exact scope has a").MeetsAt("", mustParseRule(t, `p exact scope="a b"`)) {
 		t.Error("rules that match the same token do not meet")
 	}
 }

@@ -142,9 +142,6 @@ func (i Identity) IndexClaim() Claim {
 	return Claim{}
 }
 
-// Meets is MeetsAt for an issuer that is not multi-tenant.
-func (i Identity) Meets(other Identity) bool { return i.MeetsAt("", other) }
-
 // MeetsAt reports whether one token from issuer could match both identities. It may report true for
 // patterns that are in fact disjoint.
 func (i Identity) MeetsAt(issuer string, other Identity) bool {
