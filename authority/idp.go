@@ -119,8 +119,8 @@ func (s *Service) AddIDP(ctx context.Context, req Request, c *command.AddIDP) (R
 		if err := row.Check(); err != nil {
 			return nil, nil, Refuse(state.Invalid, "chancery idp add github --issuer https://token.actions.githubusercontent.com --audience chancery", "%v", err)
 		}
-		// A client of an older release omits SSO, which would turn people into workloads that can create
-		// their own tokens. req.Read shows that the caller has seen the setting.
+		// A request that omits SSO by accident would turn people into workloads that can create their
+		// own tokens. req.Read shows that the caller has seen the setting.
 		if old := v.IDP(c.Name); c.Replace && old != nil && old.SSO != nil && c.SSO == nil && req.Read == "" {
 			return nil, nil, Refuse(state.Invalid, "upgrade an older CLI; then pass --sso, or set sso = false with chancery apply",
 				"identity provider %s has single sign-on, and the request would turn it off", c.Name)

@@ -131,8 +131,8 @@ func signedBy(p *lifecycle.Principal, namespace string, text, signature []byte) 
 	return ""
 }
 
-// SessionPrefix begins the tokens of the console's sessions. It differs from TokenPrefix, so
-// that older nodes, which do not know that these tokens may only read, refuse them.
+// SessionPrefix begins the tokens of the console's sessions. Unlike those with TokenPrefix,
+// they may only read.
 const SessionPrefix = "chysession_"
 
 // SessionLabel is the label of a console session's token.

@@ -46,7 +46,7 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 }
 
 // checkMayLiftSSOOnly rejects a replacement of old that omits SSOOnly, unless the caller has read
-// that field. A client of an older release does not know it, and would widen access by accident.
+// that field. Otherwise the omission could widen access by accident.
 // planAndPropose compares req.Read with the stored row.
 func checkMayLiftSSOOnly(v *state.View, req Request, old *lifecycle.Principal) error {
 	if !old.SSOOnly || old.RevokedAt != 0 || req.Read != "" {

@@ -25,7 +25,7 @@ type Row struct {
 	Also Verb // a cluster-wide permission that is required besides Right
 
 	// Emergency marks an operation that stops a compromise. It is accepted from a caller whose
-	// position a recovery has lost, because older CLIs never discard that position. Requests
+	// position a recovery has lost, because a client may never discard that position. Requests
 	// that only withdraw trust also succeed when the leader's disk is full or its audit journal
 	// cannot be written, if the service passes them on with Request.of.
 	Emergency bool

@@ -28,8 +28,7 @@ type SealOptions struct {
 	Pause time.Duration
 }
 
-// Seal replaces each closed segment with a compressed file that has a summary. Releases without
-// state format 5 cannot read such a file.
+// Seal replaces each closed segment with a compressed file that has a summary.
 //
 // The original is removed only after the new file has been synced, read back and renamed, so a
 // crash or a full disk loses nothing. While both files exist, readers use the original, and Seal

@@ -25,7 +25,7 @@ var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode, E
 	ArchiveFileUnavailable, CertificateRetentionBlocked, SnapshotRejected, UnsignedChangeRejected}
 
 // Storage is what a running node reports about its logs and backups. The zero value
-// raises no problem, because nodes of older releases report nothing.
+// raises no problem.
 type Storage struct {
 	AuditError  string
 	NoBackupDir bool

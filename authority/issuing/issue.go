@@ -62,7 +62,7 @@ func (o *Order) ttlFrom(now lifecycle.Instant) lifecycle.Milliseconds {
 // digest is refused.
 func (o *Order) digest() [32]byte {
 	h := sha256.New()
-	names := fmt.Sprintf("{%v %v %v %v}", o.Names.DNS, o.Names.IPs, o.Names.URIs, o.Names.Emails) // as nodes of earlier releases hash them
+	names := fmt.Sprintf("{%v %v %v %v}", o.Names.DNS, o.Names.IPs, o.Names.URIs, o.Names.Emails) // stored digests depend on this form
 	for _, s := range []string{o.Issuer, o.Profile, fmt.Sprint(o.TTL), fmt.Sprint(o.Replaces != nil), names, string(o.CSR)} {
 		fmt.Fprintf(h, "%d:%s", len(s), s)
 	}

@@ -21,7 +21,7 @@ type Proof struct {
 }
 
 // proofDomain is the prefix of every signed proof, so that a proof cannot be confused with
-// a caller's signature. If it changes, proofs of older nodes fail.
+// a caller's signature. If it changes, proofs fail during a rolling upgrade.
 const proofDomain = "chancery-pop/1"
 
 // proofMessage returns the domain followed by each field with its length (4 bytes, big

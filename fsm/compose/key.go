@@ -1,7 +1,7 @@
 // Package compose completes the commands that callers request: it fills in defaults and merges
 // edits into stored values. The leader uses it to plan a change and the SDK to build the statement
 // that it signs, so both must get the same result. Changing a result here makes the signatures of
-// older clients invalid.
+// the last release's clients invalid.
 package compose
 
 import (

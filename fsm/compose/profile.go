@@ -112,7 +112,7 @@ func CompleteProfile(name string, t *lifecycle.ProfileTerms) {
 		t.Names[i].Variables = t.Names[i].HasBraces()
 	}
 	if t.Stored() {
-		t.Store = nil // older nodes cannot decode the field
+		t.Store = nil // the default has one encoding
 	}
 	if o := t.Options(); o.ForceCommand == "" && len(o.SourceAddress) == 0 && !o.VerifyRequired {
 		t.CriticalOptions = nil

@@ -13,7 +13,7 @@ const (
 	// confirmationSlots is how many confirmations of one consumer a node records or relays at once. It
 	// allows 500 a second between regions, and a follower can keep that many connections to the leader.
 	confirmationSlots = 256
-	// confirmationQueueTimeout applies on a follower and again on the leader. Released agents send their
+	// confirmationQueueTimeout applies on a follower and again on the leader. Agents send their
 	// report to another node after 10 s.
 	confirmationQueueTimeout = 3 * time.Second
 

@@ -32,7 +32,7 @@ func emptyError(kind, name string) error {
 }
 
 // checkEmptyFields rejects empty optional fields and list items in body, which was decoded into
-// request. Released clients omit an empty optional field, but send the other fields even if they
+// request. The SDK omits an empty optional field, but sends the other fields even if they
 // are empty, so those are left to the handler.
 func checkEmptyFields(body []byte, request any) error {
 	// Most requests to sign have no candidate, and are not decoded again.

@@ -33,7 +33,7 @@ func (c *call) rotationReport() (any, error) {
 	now := c.now()
 	items := []wire.KeyFindings{}
 	next := wire.Text("")
-	var checked []lifecycle.KeyID // also those without findings, because an older node's canaries can hide that a key is unused
+	var checked []lifecycle.KeyID // also those without findings, because canaries that a journal does not mark can hide that a key is unused
 	report.Keys(c.snap.View, now, lifecycle.KeyID(c.query.Get(wire.QueryCursor)), func(r *report.KeyReport) bool {
 		if len(items) == limit {
 			next = wire.Text(r.Key.ID)

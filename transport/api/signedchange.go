@@ -107,7 +107,7 @@ func signedChangeEffects(say func(string, ...any), v *state.View, next lifecycle
 	if v.Cluster().Settings.RequiresSignatures() || !next.RequiresSignatures() {
 		return
 	}
-	say("older clients could still read, sign, issue and revoke, but not make other changes, and their SSH logins could not sign or issue")
+	say("clients that do not sign could still read, sign, issue and revoke, but not make other changes, and their SSH logins could not sign or issue")
 	for _, p := range v.Principals() {
 		if p.RevokedAt == 0 && !p.CanSignChanges() && makesChanges(p) {
 			say("%s (%s) has no SSH key or client certificate, and could no longer make changes other than revoking and suspending", p.Name, strings.Join(roles(p), ", "))

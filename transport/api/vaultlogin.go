@@ -3,7 +3,7 @@ package api
 import "context"
 
 // forwardedVaultLogin is the second value of headerForwarded if the request came from a Vault login.
-// A separate header would not do, because older nodes would relay a caller's own.
+// A separate header would not do, because a node of 0.7.0 would relay a caller's own.
 const forwardedVaultLogin = "vault-login"
 
 type vaultLoginKey struct{}

@@ -51,7 +51,7 @@ func (c *call) awaitChange(resource string, etag func() (string, error)) error {
 }
 
 // maxWait stays below nginx's default timeout of 60 s, after which it considers the node failed.
-// It cannot be lower: released clients request 60 s, and back off if the wait ends before 54 s.
+// It cannot be lower: clients request 60 s, and back off if the wait ends before 54 s.
 const maxWait = 55 * time.Second
 
 // writeAfterWait is the time that any other request has to read its response.
