@@ -97,10 +97,15 @@ func (s *Set) withRejected(v *state.View, key *lifecycle.Key, machines []*lifecy
 // rejectedSerials returns up to maxCandidates certificates that these machines have rejected.
 func rejectedSerials(machines []*lifecycle.Confirmation) (serials []lifecycle.Serial) {
 	for _, m := range machines {
-		if m.Reported().Probe == nil || m.RetiredAt != 0 {
+		report := m.Reported()
+		if report.Probe == nil || m.RetiredAt != 0 {
 			continue
 		}
-		for _, rejected := range m.Report.Probe.Rejected {
+		all := report.Probe.Rejected // only a report from before format 9 has these
+		for _, e := range report.Endpoints {
+			all = slices.Concat(all, e.Result.Rejected)
+		}
+		for _, rejected := range all {
 			if serial, err := lifecycle.ParseSerial(rejected.Serial); err == nil && len(serials) < maxCandidates {
 				serials = append(serials, serial)
 			}
