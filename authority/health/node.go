@@ -20,10 +20,6 @@ type ClusterStatus struct {
 	Nodes          map[lifecycle.NodeID]NodeHealth    // what each node last reported about itself
 	RoundTrips     map[lifecycle.NodeID]time.Duration // from this node to other voters, as far as known
 
-	// OlderSnapshotClient is the principal for whose downloads this node postpones the format raise, or "".
-	// Nodes do not report it to each other, because older ones reject unknown fields.
-	OlderSnapshotClient string
-
 	// Deprecated has the deprecated requests of each node that has responded. It is nil if none was asked.
 	Deprecated map[lifecycle.NodeID]deprecated.Report
 }

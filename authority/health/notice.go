@@ -21,7 +21,7 @@ const teamsGuide = "docs/guides/teams.md#give-a-team-its-own-ca"
 func (s Status) Notices() []Finding {
 	p := &problems{Status: s}
 	p.run(AboutCertificates, p.delegatedProfiles, p.certificateNotices)
-	p.run(AboutPrincipals, p.teamCAs, p.teamHeldKeys, p.teamRules, p.postponedRaise, p.deprecatedRequests)
+	p.run(AboutPrincipals, p.teamCAs, p.teamHeldKeys, p.teamRules, p.deprecatedRequests)
 	p.run(AboutCluster, func() { p.unconfirmedKeys(false) })
 	p.run(AboutCluster, p.flappingLinks, p.missingRegions, p.regionLosses, p.leaderRegions)
 	p.run(AboutCluster, func() { p.slowDisks(false) })
@@ -195,12 +195,5 @@ func (p *problems) teamRules() {
 					"rule '%s' of the team account %s can match tokens of %s, which are then rejected as ambiguous", rule, account.Name, shortList(others))
 			}
 		}
-	}
-}
-
-func (p *problems) postponedRaise() {
-	if name := p.Known.OlderSnapshotClient; name != "" {
-		p.add(warning, codeRaisePostponed, name, "upgrade that client, then run chancery cluster raise-format",
-			"%s postpones the format raise, because %s downloads snapshots with an older client that may fail on the new format", p.SelfName, name)
 	}
 }

@@ -122,7 +122,6 @@ const (
 	codeTeamCAUnconfined Code = "team_ca_unconfined"
 	codeTeamHoldsKey     Code = "team_holds_key"
 	codeJWTRuleOverlap   Code = "jwt_rule_overlap"
-	codeRaisePostponed   Code = "raise_postponed"
 	codeLinkFlapping     Code = "link_flapping"
 	codeRegionMissing    Code = "region_missing"
 

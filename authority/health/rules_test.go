@@ -405,8 +405,6 @@ var ruleCases = []ruleCase{
 	{"jwt_rule_invalid", warns(principals, "job", `--jwt 'github repository_id=<ID> environment=ann'\''s'`), tokenRule("environment", "ann's")},
 	{"jwt_rule_invalid", nil, tokenRule("repository_id", "1")},
 
-	// Notices.
-	{"raise_postponed", warns(principals, "backup", "raise-format"), func(w *world) { w.status.Known.OlderSnapshotClient = "backup" }},
 	{"root_expiring", warns(issuer, "root", "redistribute"), func(*world) {}}, // the root is valid for two days
 	{"root_expiring", nil, func(w *world) {
 		w.do(&command.Revoke{Key: "root", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})

@@ -103,8 +103,6 @@ type Config struct {
 	LostEntries authority.LostEntries
 	// Snapshot streams a snapshot of the state.
 	Snapshot func(ctx context.Context, w io.Writer) error
-	// OnUnversionedSnapshot is called before a snapshot is sent to an SDK that declares no format. It may be nil.
-	OnUnversionedSnapshot func(principal string)
 	// Certify makes a certificate for a principal's public key; nil = this node cannot.
 	Certify func(principal string, public crypto.PublicKey) (*x509.Certificate, error)
 	// IsNode reports whether a client certificate is that of a cluster member; nil = none is.

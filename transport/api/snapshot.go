@@ -21,9 +21,6 @@ func (c *call) saveSnapshot() (any, error) {
 	if c.Snapshot == nil {
 		return nil, wire.Errorf(wire.NotAvailable, "this node cannot stream a snapshot")
 	}
-	if c.OnUnversionedSnapshot != nil && c.goClientWithoutFormat() {
-		c.OnUnversionedSnapshot(c.caller.Principal)
-	}
 	defer requesttime.Begin(c.r.Context(), requesttime.Excluded).End() // a download
 	w := &patientWriter{c: c, control: http.NewResponseController(c.w)}
 	waited := time.AfterFunc(headersAfter, w.promise)

@@ -51,25 +51,3 @@ func TestSlowSnapshot(t *testing.T) {
 		})
 	}
 }
-
-func TestUnversionedSnapshotIsReported(t *testing.T) {
-	reported := make(chan string, 4)
-	n := start(t, func(c *Config) {
-		c.Snapshot = func(_ context.Context, w io.Writer) error {
-			_, err := io.WriteString(w, "a snapshot")
-			return err
-		}
-		c.OnUnversionedSnapshot = func(principal string) { reported <- principal }
-	})
-	const sdk = "Go-http-client/2.0"
-	n.ask("auditor", "GET", wire.PathSnapshot, nil, "User-Agent", sdk)
-	n.ask("admin", "GET", wire.PathSnapshot, nil, "User-Agent", "curl/8")
-	n.ask("admin", "GET", wire.PathSnapshot, nil, "User-Agent", sdk, wire.HeaderFormat, "8")
-	if len(reported) != 0 {
-		t.Fatal("a denied caller, curl or a current SDK was reported")
-	}
-	n.ask("admin", "GET", wire.PathSnapshot, nil, "User-Agent", sdk)
-	if len(reported) != 1 || <-reported != "admin" {
-		t.Error("an unversioned SDK was not reported")
-	}
-}
