@@ -12,13 +12,13 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -115,7 +115,7 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 	if err != nil {
 		return b, fmt.Errorf("confirm that the binding may be made: %w", err)
 	}
-	if err := s.decide(ctx, fresh.View, req, access.TokenEdit); err != nil {
+	if err := s.decide(ctx, fresh.View, req, permission.TokenEdit); err != nil {
 		return b, err
 	}
 	ttl = cmp.Or(ttl, DefaultBindingTTL)
@@ -148,7 +148,7 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 		return b, err
 	}
 	what := fmt.Sprintf("binding %s: %s of %s at %s, until %s%s", b.ID, accounts, principal, issuer, b.ExpiresAt, signedWith)
-	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(access.TokenEdit), Key: issuer, RequestID: req.RequestID,
+	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(permission.TokenEdit), Key: issuer, RequestID: req.RequestID,
 		Remote: req.Caller.Remote, Allowed: true, Detail: what, Index: fresh.Position().Index}); err != nil {
 		return b, fmt.Errorf("%w: %w", ErrAudit, err)
 	}
@@ -248,7 +248,7 @@ func (s *Service) changeAccount(ctx context.Context, caller Caller, body command
 	}
 	requesttime.From(ctx).SetID(id.String())
 	req := Request{Caller: caller, RequestID: id.String(), Digest: sha256.Sum256(command.Marshal(body))}
-	return s.change(ctx, req, access.TokenSelf, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.TokenSelf, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if t := v.Token(caller.TokenID); caller.KeyHash != nil && (t == nil || !bytes.Equal(t.Hash, caller.KeyHash)) {
 			return nil, nil, &Denied{"the account has another key by now"}
 		}

@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -15,7 +15,7 @@ import (
 // and records its digest in the log. Existing ones remain valid for command.FormerSecretKept.
 // With atOnce they become invalid immediately, for when somebody may have stolen the secret.
 func (s *Service) RotateACMESecret(ctx context.Context, req Request, atOnce bool) (Result, error) {
-	return s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if s.acme == nil {
 			return nil, nil, Refuse(state.NotAvailable, "chancery cluster show", "this node keeps no ACME secrets")
 		}

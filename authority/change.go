@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -67,7 +68,7 @@ type planFunc func(v *state.View) (body command.Body, reads []command.RowRef, er
 const maxPlans = 3
 
 // change does one change: decide, record, plan, dry run, propose.
-func (s *Service) change(ctx context.Context, req Request, verb access.Verb, key lifecycle.KeyID, plan planFunc) (Result, error) {
+func (s *Service) change(ctx context.Context, req Request, verb permission.Verb, key lifecycle.KeyID, plan planFunc) (Result, error) {
 	lead := s.ledger.Leadership()
 	if !lead.Self || !lead.Ready {
 		return Result{}, ledger.ErrNotLeader
@@ -135,7 +136,7 @@ func (s *Service) replay(ctx context.Context, v *state.View, req Request) (Resul
 
 // decide checks the caller's right. The decision is in the audit journal, on the disk, before
 // anything else happens.
-func (s *Service) decide(ctx context.Context, v *state.View, req Request, verb access.Verb) error {
+func (s *Service) decide(ctx context.Context, v *state.View, req Request, verb permission.Verb) error {
 	_, synced, err := s.decideAhead(ctx, v, req, verb, "")
 	if err != nil {
 		return err
@@ -147,19 +148,19 @@ func (s *Service) decide(ctx context.Context, v *state.View, req Request, verb a
 // written to the journal before anything else happens, and synced meanwhile. Nobody gets an
 // answer before synced has returned. A denial is on the disk already. For an emergency, only
 // synced reports a failure of the journal.
-func (s *Service) decideAhead(ctx context.Context, v *state.View, req Request, verb access.Verb, key lifecycle.KeyID) (p *lifecycle.Principal, synced func(context.Context) error, err error) {
+func (s *Service) decideAhead(ctx context.Context, v *state.View, req Request, verb permission.Verb, key lifecycle.KeyID) (p *lifecycle.Principal, synced func(context.Context) error, err error) {
 	p = v.Principal(req.Caller.Principal)
 	d := access.Decide(p, verb, key)
 	if req.signsOut && p != nil {
-		d = access.Decision{Allowed: true}
+		d = permission.Decision{Allowed: true}
 	}
 	if d.Allowed && req.Caller.TokenID != "" {
 		if t := v.Token(req.Caller.TokenID); t == nil || t.RevokedAt != 0 {
-			d = access.Decision{Why: "the token was revoked"}
+			d = permission.Decision{Why: "the token was revoked"}
 		}
 	}
 	if d.Allowed && (!v.Admits(p.Name, req.Caller.Admission) || req.Caller.loginRevoked(v)) {
-		d = access.Decision{Why: "the credential was taken away: ask again"}
+		d = permission.Decision{Why: "the credential was taken away: ask again"}
 	}
 	said := d.Why
 	if d.Allowed {
@@ -202,14 +203,14 @@ func onlyWithdraws(v *state.View, cmd command.Command) bool {
 
 // decidesProposal reports whether the verb decides a proposal. The proposal may end a
 // right, so a full disk must not stop it.
-func decidesProposal(verb access.Verb) bool {
-	return verb == access.ProposalApprove || verb == access.ProposalWithdraw || verb == access.ProposalBreak
+func decidesProposal(verb permission.Verb) bool {
+	return verb == permission.ProposalApprove || verb == permission.ProposalWithdraw || verb == permission.ProposalBreak
 }
 
 // planAndPropose plans, does a dry run and proposes. It starts again if a row of the plan
 // has changed meanwhile. The request is not in the state known. recorded waits until the audit
 // record of the decision is on the disk.
-func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Request, caller *lifecycle.Principal, verb access.Verb, plan planFunc, recorded func() error) (Result, error) {
+func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Request, caller *lifecycle.Principal, verb permission.Verb, plan planFunc, recorded func() error) (Result, error) {
 	var o state.Outcome
 	var at lifecycle.Instant
 	var fence *lifecycle.Fence
@@ -340,7 +341,7 @@ func (s *Service) headerOf(req Request, at lifecycle.Instant, reads []command.Ro
 
 // recordOutcome records how a change ended. The decision is already on the disk, so nobody
 // waits for this record.
-func (s *Service) recordOutcome(req Request, verb access.Verb, key lifecycle.KeyID, o state.Outcome, err error) {
+func (s *Service) recordOutcome(req Request, verb permission.Verb, key lifecycle.KeyID, o state.Outcome, err error) {
 	rec := audit.Record{Kind: audit.Outcome, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(verb), Key: string(key),
 		RequestID: req.RequestID, Remote: req.Caller.Remote, Allowed: err == nil, Index: o.Index, Code: string(o.Code), Detail: o.Detail}
 	if len(o.Versions) == 1 {
@@ -363,7 +364,7 @@ func (s *Service) recordOutcome(req Request, verb access.Verb, key lifecycle.Key
 
 // Check decides whether a caller may read something. Only denials are recorded, because
 // there are too many reads.
-func (s *Service) Check(ctx context.Context, v *state.View, c Caller, verb access.Verb, key lifecycle.KeyID) error {
+func (s *Service) Check(ctx context.Context, v *state.View, c Caller, verb permission.Verb, key lifecycle.KeyID) error {
 	d := access.Decide(v.Principal(c.Principal), verb, key)
 	if d.Allowed {
 		return nil

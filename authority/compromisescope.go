@@ -3,6 +3,7 @@ package authority
 import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -11,9 +12,9 @@ import (
 func compromiseScope(v *state.View, principal string, c *lifecycle.Certificate) (lifecycle.CompromiseScope, error) {
 	scope := lifecycle.ScopeRequester
 	switch p := v.Principal(principal); {
-	case access.Decide(p, access.CertRevoke, "*").Allowed: // only a grant on all keys matches
+	case access.Decide(p, permission.CertRevoke, "*").Allowed: // only a grant on all keys matches
 		scope = lifecycle.ScopeCluster
-	case access.Decide(p, access.CertRevoke, c.Issuer).Allowed:
+	case access.Decide(p, permission.CertRevoke, c.Issuer).Allowed:
 		scope = lifecycle.ScopeIssuer
 	}
 	switch {

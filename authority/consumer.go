@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -50,7 +51,7 @@ func (s *Service) RegisterConsumerWithoutToken(ctx context.Context, req Request,
 
 func (s *Service) registerConsumer(ctx context.Context, req Request, r command.ConsumerRecord, enrolment command.Enrolment) (Result, error) {
 	var warnings []string
-	res, err := s.change(ctx, req, access.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	res, err := s.change(ctx, req, permission.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := mayEditConsumer(v, req.Caller, r.Keys); err != nil {
 			return nil, nil, err
 		}
@@ -59,7 +60,7 @@ func (s *Service) registerConsumer(ctx context.Context, req Request, r command.C
 		return body, nil, nil
 	})
 	res.Warnings = append(res.Warnings, warnings...)
-	if err == nil && !access.Decide(s.View().Principal(req.Caller.Principal), access.ConsumerEdit, lifecycle.KeyID(r.Name)).Allowed {
+	if err == nil && !access.Decide(s.View().Principal(req.Caller.Principal), permission.ConsumerEdit, lifecycle.KeyID(r.Name)).Allowed {
 		res.Warnings = append(res.Warnings, "the name "+r.Name+" is outside your key patterns, and no other principal can ever have it: prefer a name with your team's prefix")
 	}
 	return res, err
@@ -91,7 +92,7 @@ func (s *Service) UpdateConsumerWith(ctx context.Context, req Request, ifMatch u
 		secret, enrolment.ExpiresAt = "", 0
 	}
 	var warnings []string
-	res, err := s.change(ctx, req, access.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	res, err := s.change(ctx, req, permission.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c, err := FindConsumer(v, r.Name)
 		if err != nil {
 			return nil, nil, err
@@ -129,7 +130,7 @@ func (s *Service) RetireConsumerInstance(ctx context.Context, req Request, name,
 }
 
 func (s *Service) retireConsumer(ctx context.Context, req Request, retire *command.RetireConsumer) (Result, error) {
-	return s.change(ctx, req, access.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c, err := FindConsumer(v, retire.Name)
 		if err != nil {
 			return nil, nil, err
@@ -140,7 +141,7 @@ func (s *Service) retireConsumer(ctx context.Context, req Request, retire *comma
 
 // WaiveConsumer lets a rotation pass a gate without a consumer's confirmation.
 func (s *Service) WaiveConsumer(ctx context.Context, req Request, c command.WaiveConsumer) (Result, error) {
-	return s.change(ctx, req, access.ConsumerWaive, c.Key, func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.ConsumerWaive, c.Key, func(v *state.View) (command.Body, []command.RowRef, error) {
 		if _, err := FindConsumer(v, c.Consumer); err != nil {
 			return nil, nil, err
 		}
@@ -176,7 +177,7 @@ func (s *Service) EnrolConsumerWithKey(ctx context.Context, req Request, name, s
 	bought := HashToken(e.Token)
 	label = cmp.Or(label, "enrolled")
 	req.Caller = Caller{Principal: name, Remote: req.Caller.Remote}
-	r, err := s.change(ctx, req, access.TokenSelf, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req, permission.TokenSelf, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := checkProbeKey(v, c, probeKey); err != nil {
 			return nil, nil, err
 		}
@@ -194,7 +195,7 @@ func (s *Service) EnrolConsumerWithKey(ctx context.Context, req Request, name, s
 func mayEditConsumer(v *state.View, c Caller, keys []lifecycle.KeyID) error {
 	p := v.Principal(c.Principal)
 	for _, k := range keys {
-		if d := access.Decide(p, access.ConsumerEdit, k); !d.Allowed {
+		if d := access.Decide(p, permission.ConsumerEdit, k); !d.Allowed {
 			return &Denied{d.Why}
 		}
 	}

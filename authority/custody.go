@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
 	"github.com/chancery-project/chancery/authority/pki"
@@ -19,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -208,7 +208,7 @@ type ShareSpec struct {
 // ShareKey opens or cancels a transfer. The envelope must come from the escrow or the original
 // file, because no holder can export the key.
 func (s *Service) ShareKey(ctx context.Context, req Request, spec ShareSpec) (Result, error) {
-	return s.changeKey(ctx, req, access.KeyCustody, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
+	return s.changeKey(ctx, req, permission.KeyCustody, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
 		ver, err := findShared(v, k, spec.Version)
 		if err != nil {
 			return nil, err
@@ -251,7 +251,7 @@ type DeliverySpec struct {
 // DeliverEnvelopes passes envelopes to the nodes. It needs no approval, because a node accepts
 // only the approved key.
 func (s *Service) DeliverEnvelopes(ctx context.Context, req Request, spec DeliverySpec) (Result, error) {
-	return s.changeKey(ctx, req, access.KeyCustody, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
+	return s.changeKey(ctx, req, permission.KeyCustody, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
 		ver, err := findShared(v, k, spec.Version)
 		if err != nil {
 			return nil, err
@@ -300,7 +300,7 @@ func checkEnvelopes(v *state.View, ver *lifecycle.Version, c *command.DealKey) e
 
 // Escrow returns the escrow envelope of a version, after recording the request in the audit journal.
 func (s *Service) Escrow(ctx context.Context, v *state.View, caller Caller, name string, number uint64) ([]byte, error) {
-	_, synced, err := s.decideAhead(ctx, v, Request{Caller: caller}, access.KeyCustody, lifecycle.KeyID(name))
+	_, synced, err := s.decideAhead(ctx, v, Request{Caller: caller}, permission.KeyCustody, lifecycle.KeyID(name))
 	if err != nil {
 		return nil, err
 	}
@@ -312,7 +312,7 @@ func (s *Service) Escrow(ctx context.Context, v *state.View, caller Caller, name
 		return nil, err
 	}
 	if err := deniedIf(v.KeyMaterialDenial(v.Principal(caller.Principal), k.ID)); err != nil {
-		s.recordOutcome(Request{Caller: caller}, access.KeyCustody, k.ID, state.Outcome{}, err)
+		s.recordOutcome(Request{Caller: caller}, permission.KeyCustody, k.ID, state.Outcome{}, err)
 		return nil, err
 	}
 	ver, err := findShared(v, k, number)

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -23,13 +23,13 @@ func (s *Service) DemoteNode(ctx context.Context, req Request, name string, chec
 	if !lead.Self || !lead.Ready {
 		return Result{}, ledger.ErrNotLeader
 	}
-	if err := s.Check(ctx, s.View(), req.Caller, access.NodeEdit, ""); err != nil {
+	if err := s.Check(ctx, s.View(), req.Caller, permission.NodeEdit, ""); err != nil {
 		return Result{}, s.confirmRefusal(ctx, lead, err)
 	}
 	s.demoteMu.Lock()
 	defer s.demoteMu.Unlock()
 	moved := false
-	return s.change(ctx, req, access.NodeEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.NodeEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		n, err := FindNode(v, name)
 		if err != nil {
 			return nil, nil, err

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -28,7 +28,7 @@ func (s *Service) DrainNode(ctx context.Context, req Request, name, reason strin
 		return Result{}, Refuse(state.Invalid, "--for 2h", "a node is drained for 1m to 7d, not %s", length)
 	}
 	v := s.View()
-	if err := s.Check(ctx, v, req.Caller, access.NodeEdit, ""); err != nil {
+	if err := s.Check(ctx, v, req.Caller, permission.NodeEdit, ""); err != nil {
 		return Result{}, s.confirmRefusal(ctx, lead, err)
 	}
 	n, err := FindNode(v, name)

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -57,7 +57,7 @@ func (s *Service) ungrant(ctx context.Context, req Request, r command.PrincipalR
 // editPrincipal edits the current row, and starts again if the row changes meanwhile. So it
 // cannot restore a role that somebody else removes at the same moment.
 func (s *Service) editPrincipal(ctx context.Context, req Request, name string, compromised []lifecycle.Source, edit func(*state.View, *command.PrincipalRecord) error) (Result, error) {
-	return s.change(ctx, req, s.orTeam(req, access.PrincipalEdit), "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, s.orTeam(req, permission.PrincipalEdit), "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		// The errors below would reveal the roles of a principal outside a lead's team.
 		if err := deniedIf(v.TeamAccountDenial(v.Principal(req.Caller.Principal), name)); err != nil {
 			return nil, nil, err

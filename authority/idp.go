@@ -8,13 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/idp"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/nodesign"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -114,7 +114,7 @@ const maxTroubleText = 200
 // fetched now, so that a mistake in the address is noticed at once.
 func (s *Service) AddIDP(ctx context.Context, req Request, c *command.AddIDP) (Result, error) {
 	var skipped []string
-	result, err := s.change(ctx, req, access.PrincipalEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	result, err := s.change(ctx, req, permission.PrincipalEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		row := c.Row()
 		if err := row.Check(); err != nil {
 			return nil, nil, Refuse(state.Invalid, "chancery idp add github --issuer https://token.actions.githubusercontent.com --audience chancery", "%v", err)
@@ -146,7 +146,7 @@ func (s *Service) AddIDP(ctx context.Context, req Request, c *command.AddIDP) (R
 
 // RemoveIDP removes an identity provider. Its tokens are no longer accepted.
 func (s *Service) RemoveIDP(ctx context.Context, req Request, name string) (Result, error) {
-	return s.change(ctx, req.of("idp.remove"), access.PrincipalEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req.of("idp.remove"), permission.PrincipalEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
 		return &command.RemoveIDP{Name: name}, nil, nil
 	})
 }

@@ -3,10 +3,10 @@ package authority
 import (
 	"context"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -69,7 +69,7 @@ func (s *Service) ImportCRL(ctx context.Context, req Request, batch *command.Imp
 // ImportCRLWithPart is ImportCRL for a request that may also contain a part of the CRL file.
 func (s *Service) ImportCRLWithPart(ctx context.Context, req Request, batch *command.ImportCRL, part *CRLPart) (Result, error) {
 	defer func() { s.approvedCRLs.evict(s.View()) }()
-	return s.change(ctx, req, access.IssuerEdit, batch.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.IssuerEdit, batch.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
 		return batch, nil, s.approvedCRLs.check(v, batch, part, s.Now())
 	})
 }

@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -16,7 +16,7 @@ import (
 // AuthorizeImport allows the batches of a certificate import. It is the only step of the import
 // that callers sign and that approvers approve.
 func (s *Service) AuthorizeImport(ctx context.Context, req Request, c *command.AuthorizeImport) (Result, error) {
-	return s.change(ctx, req, access.IssuerEdit, c.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.IssuerEdit, c.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
 		_, _, lines, _ := command.IntentOf(c)
 		digest := command.IntentDigest(lines)
 		for _, p := range v.Proposals() {
@@ -31,7 +31,7 @@ func (s *Service) AuthorizeImport(ctx context.Context, req Request, c *command.A
 
 // ImportCertificates verifies and records one batch of an authorized import.
 func (s *Service) ImportCertificates(ctx context.Context, req Request, c *command.ImportCertificates) (Result, error) {
-	return s.change(ctx, req, access.IssuerEdit, c.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.IssuerEdit, c.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := c.Check(); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
 		}

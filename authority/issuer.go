@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/internal/calimits"
@@ -18,6 +17,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -277,7 +277,7 @@ func instanceByKey(v *state.View, issuer lifecycle.KeyID, spki []byte) *lifecycl
 func (s *Service) SetProfile(ctx context.Context, req Request, name string, terms lifecycle.ProfileTerms) (Result, error) {
 	var warnings []string
 	omitsPurposes := len(terms.ExtendedUsage) == 0
-	r, err := s.change(ctx, req, access.ProfileEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req, permission.ProfileEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		current := currentProfileTerms(v, name)
 		if current != nil {
 			if err := req.checkMayReplace("profile "+name, *current); err != nil {
@@ -321,7 +321,7 @@ func currentProfileTerms(v *state.View, name string) *lifecycle.ProfileTerms {
 
 // DropProfile removes a profile. If a built-in one has the same name, it applies again.
 func (s *Service) DropProfile(ctx context.Context, req Request, name string) (Result, error) {
-	return s.change(ctx, req, access.ProfileEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.ProfileEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
 		return &command.DropProfile{Name: name}, nil, nil
 	})
 }

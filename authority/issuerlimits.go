@@ -4,12 +4,12 @@ import (
 	"context"
 	"crypto/x509"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/internal/calimits"
 	"github.com/chancery-project/chancery/authority/internal/limitchange"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -17,7 +17,7 @@ import (
 // the change was accepted or proposed, because counting certificates must not delay the log entry.
 func (s *Service) changeIssuer(ctx context.Context, req Request, name string, plan planFunc, review func(limitchange.Review) []string) (Result, error) {
 	var before *state.View
-	r, err := s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req, permission.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
 		before = v
 		return plan(v)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -42,12 +43,12 @@ func (s *Service) CreateKey(ctx context.Context, req Request, spec KeySpec) (Res
 		return Result{}, Refuse(state.Invalid, "", "%v", err)
 	}
 	var warnings []string
-	r, err := s.change(ctx, req, access.KeyCreate, lifecycle.KeyID(spec.Name), func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req, permission.KeyCreate, lifecycle.KeyID(spec.Name), func(v *state.View) (command.Body, []command.RowRef, error) {
 		c, err := s.planKey(v, spec)
 		if err != nil {
 			return nil, nil, err
 		}
-		if d := access.Decide(v.Principal(req.Caller.Principal), access.KeyCreate, c.Issuer); c.Issuer != "" && !d.Allowed {
+		if d := access.Decide(v.Principal(req.Caller.Principal), permission.KeyCreate, c.Issuer); c.Issuer != "" && !d.Allowed {
 			return nil, nil, &Denied{Why: "to have " + spec.Issuer + " certify the key: " + d.Why}
 		}
 		if old := v.Key(c.Name); old != nil {
@@ -208,7 +209,7 @@ type RotateSpec struct {
 // Rotate is RotateKey that can also change the key's custody or algorithm.
 func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Result, error) {
 	var warnings []string
-	r, err := s.changeKey(ctx, req, access.KeyRotate, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
+	r, err := s.changeKey(ctx, req, permission.KeyRotate, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
 		c, err := s.planRotation(v, k, spec)
 		if err != nil {
 			return nil, err
@@ -292,7 +293,7 @@ func usePairs(v *state.View, k *lifecycle.Key, intents []command.Intent, pairs m
 // read, 0 = any.
 func (s *Service) SetPolicy(ctx context.Context, req Request, name string, ifMatch uint64, set command.SetPolicy) (Result, error) {
 	var warnings []string
-	r, err := s.changeKey(ctx, req, access.KeyPolicy, name, func(v *state.View, k *lifecycle.Key) (_ command.Body, err error) {
+	r, err := s.changeKey(ctx, req, permission.KeyPolicy, name, func(v *state.View, k *lifecycle.Key) (_ command.Body, err error) {
 		if ifMatch != 0 && ifMatch != k.PolicyVersion {
 			return nil, Refuse(state.PreconditionFailed, "chancery key policy get "+name, "the policy of %s is at version %d, yours was made from %d", name, k.PolicyVersion, ifMatch)
 		}

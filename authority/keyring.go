@@ -6,10 +6,10 @@ import (
 	"crypto/sha256"
 	"errors"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -28,7 +28,7 @@ type KeyRing interface {
 // can withhold a key but not replace it. The rotation continues in the background. Gossip
 // carries only hints, so nothing else depends on it.
 func (s *Service) RotateGossipKey(ctx context.Context, req Request) (Result, error) {
-	return s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if s.gossip == nil {
 			return nil, nil, Refuse(state.NotAvailable, "chancery cluster show", "this node keeps no gossip keys")
 		}

@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -65,7 +65,7 @@ func (s *Service) SignLogHead(ctx context.Context, caller Caller, size uint64) (
 	if err != nil {
 		return LogHead{}, nil, fmt.Errorf("confirm that the log is current: %w", err)
 	}
-	if err := s.decide(ctx, fresh.View, Request{Caller: caller}, access.LogRead); err != nil {
+	if err := s.decide(ctx, fresh.View, Request{Caller: caller}, permission.LogRead); err != nil {
 		return LogHead{}, nil, err
 	}
 	if err := s.checkCanVouch(fresh.View); err != nil {

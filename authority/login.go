@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -98,7 +98,7 @@ func (s *Service) Login(ctx context.Context, req Request, nonce, signature strin
 		return Result{}, "", err
 	}
 	req.Caller = Caller{Principal: p.Name, Remote: req.Caller.Remote, Source: key}
-	return s.makeToken(ctx, req, access.TokenSelf, TokenPrefix, p.Name, compose.LoginLabel, s.LoginTTL())
+	return s.makeToken(ctx, req, permission.TokenSelf, TokenPrefix, p.Name, compose.LoginLabel, s.LoginTTL())
 }
 
 // LoginTTL returns the lifetime of a login's token.
@@ -153,5 +153,5 @@ func (s *Service) OpenSession(ctx context.Context, req Request, until lifecycle.
 	if left <= 0 {
 		return Result{}, "", Refuse(state.Invalid, "chancery login --ssh-key FILE", "the credential ended at %s", until)
 	}
-	return s.makeToken(ctx, req, access.TokenSelf, SessionPrefix, req.Caller.Principal, SessionLabel, min(left, sessionTTL, s.View().Cluster().Settings.MaxTokenTTL))
+	return s.makeToken(ctx, req, permission.TokenSelf, SessionPrefix, req.Caller.Principal, SessionLabel, min(left, sessionTTL, s.View().Cluster().Settings.MaxTokenTTL))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -45,7 +46,7 @@ func (s *Service) CreateJoinToken(ctx context.Context, req Request, spec TokenSp
 	if req.drewSecret() { // the client inserts its secret into the token
 		j.ID, j.Secret, public = req.Signature.TokenID, [16]byte{}, req.Signature.Verifier
 	}
-	r, err := s.change(ctx, req, access.NodeEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req, permission.NodeEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		place, err := spec.place(v)
 		if err != nil {
 			return nil, nil, err
@@ -180,7 +181,7 @@ func (s *Service) resignBeforeQuarantine(ctx context.Context, req Request, name 
 	v := s.View()
 	n, err := FindNode(v, name)
 	if err != nil || n.ID != s.ledger.NodeID() || req.DryRun || !s.ledger.Leadership().Self || !hasOtherVoter(v, n) ||
-		!access.Decide(v.Principal(req.Caller.Principal), access.NodeEdit, "").Allowed {
+		!access.Decide(v.Principal(req.Caller.Principal), permission.NodeEdit, "").Allowed {
 		return false
 	}
 	if err := s.members.TransferLeadership(ctx, ""); err != nil {
@@ -229,7 +230,7 @@ func (s *Service) RemoveNode(ctx context.Context, req Request, spec RemoveSpec) 
 // prepareRemoval checks that the node can be removed, and then stops it.
 func (s *Service) prepareRemoval(ctx context.Context, req Request, spec RemoveSpec) error {
 	v := s.View()
-	if err := s.Check(ctx, v, req.Caller, access.NodeEdit, ""); err != nil {
+	if err := s.Check(ctx, v, req.Caller, permission.NodeEdit, ""); err != nil {
 		return err
 	}
 	n, err := FindNode(v, spec.Node)
@@ -300,7 +301,7 @@ func (s *Service) checkOtherVoter(n *lifecycle.Node) error {
 // proposes.
 func (s *Service) nodeChange(ctx context.Context, req Request, name string, make func(*lifecycle.Node) command.Body, servers func(*lifecycle.Node) error) (Result, error) {
 	moved := false
-	return s.change(ctx, req, access.NodeEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.NodeEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		n, err := FindNode(v, name)
 		if err != nil {
 			return nil, nil, err
@@ -330,7 +331,7 @@ func (s *Service) checkBeforeServers(v *state.View, req Request, body command.Bo
 	if o, _ := state.Preview(v, trial); !o.OK() {
 		return o.Err()
 	}
-	return attachSignature(v, req, access.NodeEdit, trial)
+	return attachSignature(v, req, permission.NodeEdit, trial)
 }
 
 // TransferLeadership makes a voter the leader; with name "" the one with the newest log.
@@ -339,7 +340,7 @@ func (s *Service) TransferLeadership(ctx context.Context, req Request, name stri
 		return Result{}, ledger.ErrNotLeader
 	}
 	v := s.View()
-	if err := s.decide(ctx, v, req, access.NodeEdit); err != nil {
+	if err := s.decide(ctx, v, req, permission.NodeEdit); err != nil {
 		return Result{}, err
 	}
 	var to lifecycle.NodeID
@@ -360,7 +361,7 @@ func (s *Service) TransferLeadership(ctx context.Context, req Request, name stri
 		return Result{RequestID: req.RequestID, DryRun: true}, nil
 	}
 	err := s.members.TransferLeadership(ctx, to)
-	s.recordOutcome(req, access.NodeEdit, "", state.Outcome{Detail: "transfer leadership"}, err)
+	s.recordOutcome(req, permission.NodeEdit, "", state.Outcome{Detail: "transfer leadership"}, err)
 	return Result{RequestID: req.RequestID}, err
 }
 
@@ -373,7 +374,7 @@ func (s *Service) SetSettings(ctx context.Context, req Request, ifMatch uint64, 
 // SetSettingsAndKit is like SetSettings, and also records the offline kit unless it is nil.
 func (s *Service) SetSettingsAndKit(ctx context.Context, req Request, ifMatch uint64, kit *lifecycle.Kit, edit func(lifecycle.Settings) (lifecycle.Settings, error)) (Result, error) {
 	var warnings []string
-	r, err := s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req, permission.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c := v.Cluster()
 		if ifMatch != 0 && ifMatch != c.Rev {
 			return nil, nil, Refuse(state.PreconditionFailed, "chancery cluster show", "the settings are at revision %d, yours were made from %d", c.Rev, ifMatch)

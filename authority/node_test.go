@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -187,7 +187,7 @@ func TestRotateGossipKey(t *testing.T) {
 	if one == nil || one.Generation != 1 || one.Rotated.By != "admin" {
 		t.Fatalf("the cluster names %+v", one)
 	}
-	if rec, _ := f.audit.last(t, audit.Outcome); !rec.Allowed || rec.Verb != string(access.ClusterEdit) || rec.Principal != "admin" {
+	if rec, _ := f.audit.last(t, audit.Outcome); !rec.Allowed || rec.Verb != string(permission.ClusterEdit) || rec.Principal != "admin" {
 		t.Errorf("recorded: %+v", rec)
 	}
 	if _, err := f.service.RotateGossipKey(ctx, as("admin")); err != nil || !bytes.Equal(keys.newest, one.Digest) || f.ledger.View().Cluster().GossipKey.Generation != 2 {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -23,7 +23,7 @@ func (s *Service) RemoveOrphan(ctx context.Context, req Request, id lifecycle.CK
 	if err != nil {
 		return fmt.Errorf("confirm that the key pair may be removed: %w", err)
 	}
-	if err := s.decide(ctx, fresh.View, req, access.NodeEdit); err != nil {
+	if err := s.decide(ctx, fresh.View, req, permission.NodeEdit); err != nil {
 		return err
 	}
 	if r := fresh.Cluster().Recovery; r != nil && fresh.Clock() < r.Began.At.Add(keepOrphans) {
@@ -34,11 +34,11 @@ func (s *Service) RemoveOrphan(ctx context.Context, req Request, id lifecycle.CK
 	if req.Comment != "" {
 		what += ": " + req.Comment
 	}
-	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(access.NodeEdit), RequestID: req.RequestID,
+	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(permission.NodeEdit), RequestID: req.RequestID,
 		Remote: req.Caller.Remote, Allowed: true, Detail: what, Index: fresh.Position().Index}); err != nil {
 		return fmt.Errorf("%w: %w", ErrAudit, err)
 	}
 	err = remove(ctx, id)
-	s.recordOutcome(req, access.NodeEdit, "", state.Outcome{Detail: what}, err)
+	s.recordOutcome(req, permission.NodeEdit, "", state.Outcome{Detail: what}, err)
 	return err
 }

@@ -3,16 +3,16 @@ package authority
 import (
 	"context"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // ImportParentCRL stores the CRL of an external CA above an issuer. The CRL must be valid now,
 // because verifiers reject every certificate below a CRL that is not.
 func (s *Service) ImportParentCRL(ctx context.Context, req Request, body *command.ImportParentCRL) (Result, error) {
-	return s.change(ctx, req, access.IssuerEdit, body.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.IssuerEdit, body.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
 		if _, err := FindIssuer(v, string(body.Issuer)); err != nil {
 			return nil, nil, err
 		}

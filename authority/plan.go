@@ -3,9 +3,9 @@ package authority
 import (
 	"context"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -16,14 +16,14 @@ func (s *Service) PauseRotation(ctx context.Context, req Request, key, reason st
 	if reason == "" {
 		return Result{}, Refuse(state.Invalid, "--reason 'a verifier is down'", "a pause needs a reason: whoever finds the plan paused must know what to wait for")
 	}
-	return s.changeKey(ctx, req, access.KeyRotate, key, func(_ *state.View, k *lifecycle.Key) (command.Body, error) {
+	return s.changeKey(ctx, req, permission.KeyRotate, key, func(_ *state.View, k *lifecycle.Key) (command.Body, error) {
 		return &command.PauseRotation{Key: k.ID, Reason: reason}, nil
 	})
 }
 
 // ResumeRotation continues a paused rotation plan.
 func (s *Service) ResumeRotation(ctx context.Context, req Request, key, comment string) (Result, error) {
-	return s.changeKey(ctx, req, access.KeyRotate, key, func(_ *state.View, k *lifecycle.Key) (command.Body, error) {
+	return s.changeKey(ctx, req, permission.KeyRotate, key, func(_ *state.View, k *lifecycle.Key) (command.Body, error) {
 		return &command.ResumeRotation{Key: k.ID, Comment: comment}, nil
 	})
 }
@@ -47,7 +47,7 @@ func (s *Service) SkipGate(ctx context.Context, req Request, spec SkipSpec) (Res
 			return Result{}, Refuse(state.Invalid, "", "%v", err)
 		}
 	}
-	return s.changeKey(ctx, req, access.KeySkip, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
+	return s.changeKey(ctx, req, permission.KeySkip, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
 		n, gate, err := resolveGate(v, k, spec)
 		return &command.SkipGate{Key: k.ID, Version: n, Gate: gate, Comment: spec.Comment}, err
 	})
@@ -84,7 +84,7 @@ func (s *Service) RollBack(ctx context.Context, req Request, spec VersionSpec) (
 	if spec.Comment == "" {
 		return Result{}, Refuse(state.Invalid, "add --comment 'why'", "rolling a version back needs a comment: it is never used again")
 	}
-	return s.changeKey(ctx, req, access.KeyRotate, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
+	return s.changeKey(ctx, req, permission.KeyRotate, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
 		n := spec.Version
 		for _, ver := range v.Versions(k.ID) {
 			if n == 0 && ver.State == lifecycle.PreActivation {
@@ -100,7 +100,7 @@ func (s *Service) RollBack(ctx context.Context, req Request, spec VersionSpec) (
 }
 
 // changeKey changes one key. Its row must not change meanwhile.
-func (s *Service) changeKey(ctx context.Context, req Request, verb access.Verb, key string, make func(*state.View, *lifecycle.Key) (command.Body, error)) (Result, error) {
+func (s *Service) changeKey(ctx context.Context, req Request, verb permission.Verb, key string, make func(*state.View, *lifecycle.Key) (command.Body, error)) (Result, error) {
 	return s.change(ctx, req, verb, lifecycle.KeyID(key), func(v *state.View) (command.Body, []command.RowRef, error) {
 		k, err := FindKey(v, key)
 		if err != nil {

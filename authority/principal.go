@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -21,7 +22,7 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 		return Result{}, err
 	}
 	var warnings []string
-	result, err := s.change(ctx, req, s.orTeam(req, access.PrincipalEdit), "", func(v *state.View) (_ command.Body, _ []command.RowRef, err error) {
+	result, err := s.change(ctx, req, s.orTeam(req, permission.PrincipalEdit), "", func(v *state.View) (_ command.Body, _ []command.RowRef, err error) {
 		r := r
 		if r.Identities, warnings, err = resolveRules(v, r.Name, r.Identities); err != nil {
 			return nil, nil, err
@@ -62,16 +63,16 @@ func checkMayLiftSSOOnly(v *state.View, req Request, old *lifecycle.Principal) e
 
 // orTeam returns the permission that a change to a principal or its tokens requires of the caller. A
 // team lead's change is then limited by authorizeReferences.
-func (s *Service) orTeam(req Request, verb access.Verb) access.Verb {
+func (s *Service) orTeam(req Request, verb permission.Verb) permission.Verb {
 	if state.IsTeamLead(s.View().Principal(req.Caller.Principal)) {
-		return access.PrincipalTeam
+		return permission.PrincipalTeam
 	}
 	return verb
 }
 
 // RevokePrincipal ends a principal and its tokens.
 func (s *Service) RevokePrincipal(ctx context.Context, req Request, name string) (Result, error) {
-	result, err := s.change(ctx, req.of("principal.revoke"), s.orTeam(req, access.PrincipalEdit), "", func(*state.View) (command.Body, []command.RowRef, error) {
+	result, err := s.change(ctx, req.of("principal.revoke"), s.orTeam(req, permission.PrincipalEdit), "", func(*state.View) (command.Body, []command.RowRef, error) {
 		return &command.RevokePrincipal{Name: name}, nil, nil
 	})
 	if err == nil {
@@ -93,14 +94,14 @@ func (s *Service) CreateToken(ctx context.Context, req Request, principal, label
 	if label == lifecycle.SessionLabel && req.Caller.Person != "" { // Apply would take it for a session
 		return Result{}, "", Refuse(state.Invalid, "use another --label", "the label %q is reserved for console sessions", label)
 	}
-	verb := access.TokenEdit
+	verb := permission.TokenEdit
 	if principal != req.Caller.Principal { // a lead's own tokens come from logins, and expire with them
 		verb = s.orTeam(req, verb)
 	}
 	return s.makeToken(ctx, req, verb, TokenPrefix, principal, label, ttl)
 }
 
-func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, prefix, principal, label string, ttl lifecycle.Milliseconds) (Result, string, error) {
+func (s *Service) makeToken(ctx context.Context, req Request, verb permission.Verb, prefix, principal, label string, ttl lifecycle.Milliseconds) (Result, string, error) {
 	id := compose.NewTokenID()
 	token := compose.NewToken(prefix, id)
 	if prefix == SessionPrefix {
@@ -116,7 +117,7 @@ func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, 
 			return nil, nil, Refuse(state.Invalid, fmt.Sprintf("pass --ttl %s or less", most), "the token would live past max_token_ttl: it must be at most %s, got %s", most, ttl)
 		}
 		var reads []command.RowRef
-		if p := v.Principal(principal); p != nil && verb == access.PrincipalTeam { // its roles must stay within the lead's
+		if p := v.Principal(principal); p != nil && verb == permission.PrincipalTeam { // its roles must stay within the lead's
 			reads = append(reads, state.RefPrincipal(p))
 		}
 		return &command.AddToken{ID: id, Principal: principal, Hash: hash, Label: label, ExpiresAt: req.SignedTime(s.Now().Add(ttl))}, reads, nil
@@ -136,9 +137,9 @@ func (s *Service) RevokeToken(ctx context.Context, req Request, id string) (Resu
 		}
 		req.signsOut = true
 	}
-	verb := access.TokenEdit
+	verb := permission.TokenEdit
 	if v := s.View(); v.Token(id) != nil && answersFor(v, req.Caller.Owner(), v.Token(id).Owner()) {
-		verb = access.TokenSelf
+		verb = permission.TokenSelf
 	}
 	return s.change(ctx, req.of("token.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if v.Token(id) == nil { // the text may be no id at all
@@ -150,7 +151,7 @@ func (s *Service) RevokeToken(ctx context.Context, req Request, id string) (Resu
 
 // Tokens returns the tokens that the caller may see: all, or those that it may revoke.
 func (s *Service) Tokens(v *state.View, c Caller) []*lifecycle.Token {
-	all := access.Decide(v.Principal(c.Principal), access.TokenEdit, "").Allowed
+	all := access.Decide(v.Principal(c.Principal), permission.TokenEdit, "").Allowed
 	return slices.DeleteFunc(v.Tokens(), func(t *lifecycle.Token) bool { return !all && !answersFor(v, c.Owner(), t.Owner()) })
 }
 

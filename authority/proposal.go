@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -41,13 +42,13 @@ const proposalIDBytes = 6
 // breakGlass decides whether the caller may skip the approvals, and writes an audit record
 // of its own kind before anything else happens.
 func (s *Service) breakGlass(ctx context.Context, v *state.View, req Request, body command.Body) error {
-	d := access.Decide(v.Principal(req.Caller.Principal), access.ProposalBreak, "")
+	d := access.Decide(v.Principal(req.Caller.Principal), permission.ProposalBreak, "")
 	if d.Allowed && !slices.Contains(v.Cluster().Settings.BreakGlass, req.Caller.Principal) {
-		d = access.Decision{Why: fmt.Sprintf("%s is not among the break_glass principals of the cluster", req.Caller.Principal)}
+		d = permission.Decision{Why: fmt.Sprintf("%s is not among the break_glass principals of the cluster", req.Caller.Principal)}
 	}
 	_, subject, _, _ := command.IntentOf(body)
 	key, _ := command.Target(body)
-	_, err := s.audit.Append(ctx, audit.Record{Kind: audit.BreakGlass, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(access.ProposalBreak), Key: string(key),
+	_, err := s.audit.Append(ctx, audit.Record{Kind: audit.BreakGlass, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(permission.ProposalBreak), Key: string(key),
 		RequestID: req.RequestID, Remote: req.Caller.Remote, Allowed: d.Allowed, Detail: strings.TrimSpace(body.Kind().String() + " " + subject + ": " + req.BreakGlass + " " + d.Why)})
 	if !d.Allowed {
 		return &Denied{d.Why}
@@ -83,7 +84,7 @@ func PlanOf(p *lifecycle.Proposal) (command.Body, error) {
 // Approve adds an approval: an SSH signature over the proposal's statement. The caller must
 // be an approver of this proposal. The SSH key tells whose approval it is.
 func (s *Service) Approve(ctx context.Context, req Request, id string, signature []byte) (Result, error) {
-	r, err := s.onProposal(ctx, req, access.ProposalApprove, id, func(p *lifecycle.Proposal) (command.Body, error) {
+	r, err := s.onProposal(ctx, req, permission.ProposalApprove, id, func(p *lifecycle.Proposal) (command.Body, error) {
 		return &command.Approve{Proposal: id, Signature: signature}, checkApprover(p, req.Caller.Principal)
 	})
 	if err != nil || r.DryRun {
@@ -99,14 +100,14 @@ func (s *Service) Approve(ctx context.Context, req Request, id string, signature
 
 // Reject lets an approver reject a proposal.
 func (s *Service) Reject(ctx context.Context, req Request, id, comment string) (Result, error) {
-	return s.onProposal(ctx, req, access.ProposalApprove, id, func(p *lifecycle.Proposal) (command.Body, error) {
+	return s.onProposal(ctx, req, permission.ProposalApprove, id, func(p *lifecycle.Proposal) (command.Body, error) {
 		return &command.RejectProposal{Proposal: id, Comment: comment}, checkApprover(p, req.Caller.Principal)
 	})
 }
 
 // Withdraw lets the requester take a proposal back.
 func (s *Service) Withdraw(ctx context.Context, req Request, id, comment string) (Result, error) {
-	return s.onProposal(ctx, req, access.ProposalWithdraw, id, func(p *lifecycle.Proposal) (command.Body, error) {
+	return s.onProposal(ctx, req, permission.ProposalWithdraw, id, func(p *lifecycle.Proposal) (command.Body, error) {
 		if !p.Owner().Same(req.Caller.Owner()) && !s.View().MayWithdrawReport(p, req.Caller.Owner()) {
 			return nil, &Denied{fmt.Sprintf("%s was asked for by %s, who alone can withdraw it; an approver can reject it", id, p.Owner())}
 		}
@@ -114,7 +115,7 @@ func (s *Service) Withdraw(ctx context.Context, req Request, id, comment string)
 	})
 }
 
-func (s *Service) onProposal(ctx context.Context, req Request, verb access.Verb, id string, plan func(*lifecycle.Proposal) (command.Body, error)) (Result, error) {
+func (s *Service) onProposal(ctx context.Context, req Request, verb permission.Verb, id string, plan func(*lifecycle.Proposal) (command.Body, error)) (Result, error) {
 	p, err := FindProposal(s.View(), id)
 	if err != nil {
 		return Result{}, err
@@ -178,13 +179,17 @@ func (s *Service) CheckProposal(v *state.View, p *lifecycle.Proposal) error {
 // must still have the permission to make the change: approvals do not replace it.
 func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal, at lifecycle.Instant) (*command.Command, error) {
 	asker := v.Principal(p.RequestedBy)
-	verb := access.Verb(p.Verb)
-	forTeams := func(r access.Row) bool { return r.Kind == command.Kind(p.PlanKind) && r.Own == access.PrincipalTeam }
+	verb := permission.Verb(p.Verb)
+	forTeams := func(r access.Row) bool {
+		return r.Kind == command.Kind(p.PlanKind) && r.Own == permission.PrincipalTeam
+	}
 	if state.IsTeamLead(asker) && slices.ContainsFunc(access.Table, forTeams) {
-		verb = access.PrincipalTeam // authorizeReferences limits it to the team
+		verb = permission.PrincipalTeam // authorizeReferences limits it to the team
 	}
 	// Such a change needs the approvals of principal.write, but only the permission of its own route.
-	createsCredentials := func(r access.Row) bool { return r.Kind == command.Kind(p.PlanKind) && r.Rule == access.PrincipalEdit }
+	createsCredentials := func(r access.Row) bool {
+		return r.Kind == command.Kind(p.PlanKind) && r.Rule == permission.PrincipalEdit
+	}
 	if n := slices.IndexFunc(access.Table, createsCredentials); n >= 0 {
 		verb = access.Table[n].Right
 	}

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -151,7 +151,7 @@ func TestApprovedChangeIsCarriedOut(t *testing.T) {
 	if done := v.Proposal(p.ID); !reached || done.Status != lifecycle.ProposalExecuted || f.stateOf("ci") != lifecycle.Active {
 		t.Errorf("after two approvals: %+v, version %s", done, f.stateOf("ci"))
 	}
-	if r, _ := f.audit.last(t, audit.Decision); r.Verb != string(access.KeyResume) || r.Principal != "op" || !strings.Contains(r.Detail, p.ID) {
+	if r, _ := f.audit.last(t, audit.Decision); r.Verb != string(permission.KeyResume) || r.Principal != "op" || !strings.Contains(r.Detail, p.ID) {
 		t.Errorf("the execution is on record as %+v", r)
 	}
 }

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/lostentries"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -33,7 +33,7 @@ func (s *Service) Reapply(ctx context.Context, req Request, name string, nodes L
 	if lead := s.ledger.Leadership(); !lead.Self || !lead.Ready {
 		return r, ledger.ErrNotLeader
 	}
-	if err := s.decide(ctx, s.View(), req, access.NodeEdit); err != nil {
+	if err := s.decide(ctx, s.View(), req, permission.NodeEdit); err != nil {
 		return r, err
 	}
 	n, err := FindNode(s.View(), name)
@@ -53,7 +53,7 @@ func (s *Service) Reapply(ctx context.Context, req Request, name string, nodes L
 	}
 	req.RequestID = "" // each entry is a separate request
 	for _, body := range r.Commands {
-		done, err := s.change(ctx, req, access.NodeEdit, "", func(*state.View) (command.Body, []command.RowRef, error) { return body, nil, nil })
+		done, err := s.change(ctx, req, permission.NodeEdit, "", func(*state.View) (command.Body, []command.RowRef, error) { return body, nil, nil })
 		if err != nil {
 			return r, fmt.Errorf("reapply the withdrawals of node %s: %w", n.Name, err)
 		}

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -42,7 +42,7 @@ func (s *Service) Replace(ctx context.Context, req Request, spec ReplaceSpec) (R
 	}
 	spec.CompromisedSince = req.SignedTime(spec.CompromisedSince)
 	var warnings []string
-	r, err := s.change(ctx, req.of("key.replace"), access.KeyReplace, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req.of("key.replace"), permission.KeyReplace, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
 		k, err := findVersions(v, spec.Key, spec.Versions)
 		if err != nil {
 			return nil, nil, err

@@ -8,10 +8,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -50,7 +50,7 @@ func (s *Service) Reprovision(ctx context.Context, req Request, spec Reprovision
 		return nil, ledger.ErrNotLeader
 	}
 	v := s.View()
-	if err := s.decide(ctx, v, req, access.NodeEdit); err != nil {
+	if err := s.decide(ctx, v, req, permission.NodeEdit); err != nil {
 		return nil, err
 	}
 	n, err := checkReprovision(v, &spec)
@@ -74,7 +74,7 @@ func (s *Service) Reprovision(ctx context.Context, req Request, spec Reprovision
 		out = append(out, r)
 	}
 	if !req.DryRun {
-		s.recordOutcome(req, access.NodeEdit, "", state.Outcome{Detail: fmt.Sprintf("reprovision %s: %d keys", n.Name, len(out))}, nil)
+		s.recordOutcome(req, permission.NodeEdit, "", state.Outcome{Detail: fmt.Sprintf("reprovision %s: %d keys", n.Name, len(out))}, nil)
 	}
 	return out, nil
 }

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -130,7 +130,7 @@ func TestRevocationsShareAnEntry(t *testing.T) {
 	}
 	decisions := 0
 	for _, r := range c.audit.records {
-		if r.Kind == audit.Decision && r.Allowed && r.Verb == string(access.CertRevokeOwn) {
+		if r.Kind == audit.Decision && r.Allowed && r.Verb == string(permission.CertRevokeOwn) {
 			decisions++
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -39,9 +39,9 @@ func (s *Service) RevokeCertificatesWith(ctx context.Context, req Request, issue
 	if err != nil {
 		return Result{}, fmt.Errorf("look for certificates: %w", err)
 	}
-	verb := access.CertRevoke
+	verb := permission.CertRevoke
 	if requestedAll(req.Caller.Owner(), found) {
-		verb = access.CertRevokeOwn
+		verb = permission.CertRevokeOwn
 	}
 	keys := keyRevoker{req: req}
 	r, err := s.change(ctx, req.of("cert.revoke"), verb, lifecycle.KeyID(issuer), func(v *state.View) (command.Body, []command.RowRef, error) {

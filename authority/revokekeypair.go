@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -159,7 +160,7 @@ type keyRevoker struct {
 
 func (k keyRevoker) mayRevoke(v *state.View, revoke command.Revoke) bool {
 	caller := v.Principal(k.req.Caller.Principal)
-	return access.Decide(caller, access.KeyRevoke, revoke.Key).Allowed && authorizeReferences(v, caller, &revoke) == nil
+	return access.Decide(caller, permission.KeyRevoke, revoke.Key).Allowed && authorizeReferences(v, caller, &revoke) == nil
 }
 
 // explainDenial adds the key revoke command to a denial, if the caller may revoke a key pair whose own
@@ -215,7 +216,7 @@ func (k keyRevoker) warnings(v *state.View, r Result, reported []reportedCertifi
 }
 
 func (k keyRevoker) unrevokedWarning(v *state.View, c reportedCertificate, pair *lifecycle.Instance, own bool) string {
-	if !access.Decide(v.Principal(k.req.Caller.Principal), access.KeyRead, pair.Key).Allowed {
+	if !access.Decide(v.Principal(k.req.Caller.Principal), permission.KeyRead, pair.Key).Allowed {
 		return fmt.Sprintf("certificate %s has the public key of a key that you may not read, and this does not revoke that key: "+
 			"tell an admin, for whom chancery status prints the chancery key revoke command", c.id.Serial)
 	}

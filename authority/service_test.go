@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -24,7 +24,7 @@ func TestRecordBeforeAction(t *testing.T) {
 		t.Fatalf("create = %+v, %v", r, err)
 	}
 	rec, at := f.audit.last(t, audit.Decision)
-	if at != before || !rec.Allowed || rec.Principal != "admin" || rec.Verb != string(access.KeyCreate) || rec.Key != "ci" || rec.RequestID != req.RequestID || rec.Remote == "" || len(rec.Digest) != 64 {
+	if at != before || !rec.Allowed || rec.Principal != "admin" || rec.Verb != string(permission.KeyCreate) || rec.Key != "ci" || rec.RequestID != req.RequestID || rec.Remote == "" || len(rec.Digest) != 64 {
 		t.Errorf("decision at %d = %+v", at, rec)
 	}
 	if rec, _ := f.audit.last(t, audit.Outcome); rec.Index != r.Outcome.Index || !rec.Allowed {
@@ -178,10 +178,10 @@ func TestDenied(t *testing.T) {
 	if f.ledger.View().Position().Index != before {
 		t.Error("a denied request reached the log")
 	}
-	if err := f.service.Check(ctx, f.ledger.View(), authority.Caller{Principal: "aud"}, access.KeySign, "ci"); err == nil {
+	if err := f.service.Check(ctx, f.ledger.View(), authority.Caller{Principal: "aud"}, permission.KeySign, "ci"); err == nil {
 		t.Error("an auditor may sign")
 	}
-	if rec, _ := f.audit.last(t, audit.Decision); rec.Verb != string(access.KeySign) || rec.Allowed {
+	if rec, _ := f.audit.last(t, audit.Decision); rec.Verb != string(permission.KeySign) || rec.Allowed {
 		t.Errorf("a denied read is recorded as %+v", rec)
 	}
 }

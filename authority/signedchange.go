@@ -3,9 +3,9 @@ package authority
 import (
 	"cmp"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -42,9 +42,9 @@ func (r Request) drewSecret() bool { return r.Signature != nil && r.Signature.To
 
 // attachSignature adds the caller's signature to a command of state.ClassCaller, and checks it as
 // Apply will.
-func attachSignature(v *state.View, req Request, verb access.Verb, cmd *command.Command) error {
+func attachSignature(v *state.View, req Request, verb permission.Verb, cmd *command.Command) error {
 	// Apply accepts an admin's unsigned token for itself, but that token could not sign.
-	createsToken := cmd.Body.Kind() == command.KindAddToken && (verb == access.TokenEdit || req.drewSecret())
+	createsToken := cmd.Body.Kind() == command.KindAddToken && (verb == permission.TokenEdit || req.drewSecret())
 	if !createsToken && v.ClassOf(cmd) != state.ClassCaller {
 		return v.CheckSignatures(cmd).Err()
 	}

@@ -8,15 +8,16 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // RevokeSources ends what was derived from compromised credentials or nodes. Every principal may
 // revoke its own tokens, unless it has used them to give access to others.
 func (s *Service) RevokeSources(ctx context.Context, req Request, sources []lifecycle.Source) (Result, error) {
-	verb := access.TokenEdit
+	verb := permission.TokenEdit
 	if affectsOnly(s.View(), req.Caller.Owner(), sources) {
-		verb = access.TokenSelf
+		verb = permission.TokenSelf
 	}
 	var added []lifecycle.Source
 	res, err := s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
@@ -33,7 +34,7 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 			}
 		}
 		added = v.UsesUnblockedBy(sources)
-		isAdmin := access.Decide(v.Principal(req.Caller.Principal), access.TokenEdit, "").Allowed
+		isAdmin := access.Decide(v.Principal(req.Caller.Principal), permission.TokenEdit, "").Allowed
 		if len(added) > 0 && !isAdmin && !affectsOnly(v, req.Caller.Owner(), added) {
 			return nil, nil, Refuse(state.Denied, "ask an admin of all keys to run this command", "a principal outside your team was given the key after its first report")
 		}

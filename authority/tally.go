@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -46,7 +46,7 @@ func (s *Service) ConfirmPurpose(ctx context.Context, req Request, name, reason 
 	if reason == "" {
 		return Result{}, Refuse(state.Invalid, "--reason 'sign release tarballs'", "to confirm a purpose is to say it: why does %s still exist?", name)
 	}
-	return s.changeKey(ctx, req, access.KeyConfirm, name, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
+	return s.changeKey(ctx, req, permission.KeyConfirm, name, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
 		c := &command.ConfirmPurpose{Key: k.ID, Reason: reason, ConfirmBy: until}
 		if until == 0 {
 			c.ConfirmBy = s.Now().Add(confirmEvery(v))

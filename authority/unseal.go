@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -21,7 +21,7 @@ func (s *Service) UnsealNode(ctx context.Context, req Request, name, id, reason 
 	if reason == "" {
 		return Result{}, Refuse(state.Invalid, "--reason 'drill is over'", "to lift a seal needs a reason")
 	}
-	return s.change(ctx, req, access.NodeUnseal, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.NodeUnseal, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		n, err := FindNode(v, name)
 		if err != nil {
 			return nil, nil, err

@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -76,7 +77,7 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 		return Result{}, err
 	}
 	keys := keyRevoker{req: req}
-	r, err := s.change(ctx, req.of("cert.revoke"), access.CertRevoke, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req.of("cert.revoke"), permission.CertRevoke, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
 		rows, untracked, err := sel.resolve(v, spec.Reason.IsCompromise())
 		if err != nil {
 			return nil, nil, err
@@ -131,7 +132,7 @@ func (s *Service) RevokeByKeyHolder(ctx context.Context, req Request, p Presente
 	it = withoutUnreportedKey(s.View(), p, it)
 	req.Caller.Principal = keyHolderActor
 	o, err := s.proposeAs(ctx, keyHolderActor, &command.RevokeCertificates{Untracked: []command.UntrackedItem{it}})
-	s.recordOutcome(req, access.CertRevokeOwn, p.Issuer, o, err)
+	s.recordOutcome(req, permission.CertRevokeOwn, p.Issuer, o, err)
 	return Result{RequestID: req.RequestID, Outcome: o}, err
 }
 
@@ -170,7 +171,7 @@ func withoutUnreportedKey(v *state.View, p PresentedCertificate, it command.Untr
 // report reaches other issuers only if the cluster verified a CSR for the public key.
 func untrackedScope(v *state.View, principal string, p PresentedCertificate, keyHash []byte) (lifecycle.CompromiseScope, error) {
 	switch {
-	case access.Decide(v.Principal(principal), access.CertRevoke, "*").Allowed:
+	case access.Decide(v.Principal(principal), permission.CertRevoke, "*").Allowed:
 		return lifecycle.ScopeCluster, nil
 	case p.SSH != nil, p.Cert.IsCA, slices.Contains(p.Cert.ExtKeyUsage, x509.ExtKeyUsageOCSPSigning), !publish.SignsOnlyInCluster(v.VersionByKID(p.ID.KID)):
 		return lifecycle.ScopeIssuer, nil
@@ -186,7 +187,7 @@ func untrackedScope(v *state.View, principal string, p PresentedCertificate, key
 
 // ReleaseSelection ends the hold of certificates whether or not the state has their rows.
 func (s *Service) ReleaseSelection(ctx context.Context, req Request, sel CertificateSelection, comment string) (Result, error) {
-	return s.change(ctx, req, access.CertRelease, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, permission.CertRelease, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
 		rows, untracked, err := sel.resolve(v, false)
 		if err != nil {
 			return nil, nil, err

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -55,7 +55,7 @@ func findVersion(v *state.View, k *lifecycle.Key, number uint64) (*lifecycle.Ver
 	return nil, Refuse(state.VersionNotFound, "chancery key versions "+string(k.ID), "key %s has no version %d; its newest is %d", k.ID, number, k.Newest)
 }
 
-func (s *Service) moveVersion(ctx context.Context, req Request, spec VersionSpec, may access.Verb, verb lifecycle.Verb,
+func (s *Service) moveVersion(ctx context.Context, req Request, spec VersionSpec, may permission.Verb, verb lifecycle.Verb,
 	make func(k *lifecycle.Key, ver *lifecycle.Version) command.Body, in ...lifecycle.State) (Result, error) {
 	return s.change(ctx, req, may, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
 		k, ver, err := selectVersion(v, spec, verb, in...)
@@ -71,28 +71,28 @@ func (s *Service) ActivateVersion(ctx context.Context, req Request, spec Version
 	if spec.Early && spec.Comment == "" {
 		return Result{}, Refuse(state.Invalid, "add --comment 'why'", "activating before the lead has passed needs a comment: verifiers may not know the key yet")
 	}
-	return s.moveVersion(ctx, req, spec, access.KeyActivate, lifecycle.Activate, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
+	return s.moveVersion(ctx, req, spec, permission.KeyActivate, lifecycle.Activate, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
 		return &command.ActivateVersion{Key: k.ID, Version: ver.Number, Early: spec.Early, Comment: spec.Comment}
 	}, lifecycle.PreActivation)
 }
 
 // SuspendVersion stops a version from signing until it is resumed.
 func (s *Service) SuspendVersion(ctx context.Context, req Request, spec VersionSpec) (Result, error) {
-	return s.moveVersion(ctx, req.of("key.suspend"), spec, access.KeySuspend, lifecycle.Suspend, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
+	return s.moveVersion(ctx, req.of("key.suspend"), spec, permission.KeySuspend, lifecycle.Suspend, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
 		return &command.SuspendVersion{Key: k.ID, Version: ver.Number, Comment: spec.Comment}
 	}, lifecycle.Active)
 }
 
 // ResumeVersion ends a suspension.
 func (s *Service) ResumeVersion(ctx context.Context, req Request, spec VersionSpec) (Result, error) {
-	return s.moveVersion(ctx, req, spec, access.KeyResume, lifecycle.Resume, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
+	return s.moveVersion(ctx, req, spec, permission.KeyResume, lifecycle.Resume, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
 		return &command.ResumeVersion{Key: k.ID, Version: ver.Number, Comment: spec.Comment}
 	}, lifecycle.Suspended)
 }
 
 // DeactivateVersion ends signing with a version for good.
 func (s *Service) DeactivateVersion(ctx context.Context, req Request, spec VersionSpec) (Result, error) {
-	return s.moveVersion(ctx, req.of("key.deactivate"), spec, access.KeyDeactivate, lifecycle.Deactivate, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
+	return s.moveVersion(ctx, req.of("key.deactivate"), spec, permission.KeyDeactivate, lifecycle.Deactivate, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
 		return &command.DeactivateVersion{Key: k.ID, Version: ver.Number, Comment: spec.Comment}
 	}, lifecycle.Active)
 }
@@ -106,7 +106,7 @@ type DestroySpec struct {
 // DestroyVersion schedules, or cancels, a destruction.
 func (s *Service) DestroyVersion(ctx context.Context, req Request, spec DestroySpec) (Result, error) {
 	var warnings []string
-	r, err := s.moveVersion(ctx, req, spec.VersionSpec, access.KeyDestroy, lifecycle.Destroy, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
+	r, err := s.moveVersion(ctx, req, spec.VersionSpec, permission.KeyDestroy, lifecycle.Destroy, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
 		c := &command.ScheduleDestroy{Key: k.ID, Version: ver.Number, Cancel: spec.Cancel, Comment: spec.Comment}
 		if !spec.Cancel {
 			// Apply measures the wait from the cluster's time, which other entries advance until the commit.
@@ -144,7 +144,7 @@ func (s *Service) Revoke(ctx context.Context, req Request, spec RevokeSpec) (Res
 		return Result{}, err
 	}
 	spec.CompromisedSince = req.SignedTime(spec.CompromisedSince)
-	r, err := s.change(ctx, req.of("key.revoke"), access.KeyRevoke, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req.of("key.revoke"), permission.KeyRevoke, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
 		k, err := findVersions(v, spec.Key, spec.Versions)
 		if err != nil {
 			return nil, nil, err

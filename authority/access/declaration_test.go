@@ -8,18 +8,19 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/permission"
 )
 
 // declared is a row of the page that fsm/state generates from its declarations.
 type declared struct {
-	permission Verb
-	approvals  []Verb
+	permission permission.Verb
+	approvals  []permission.Verb
 }
 
-func quotedVerbs(cell string) (verbs []Verb) {
+func quotedVerbs(cell string) (verbs []permission.Verb) {
 	for i, part := range strings.Split(cell, "`") {
 		if i%2 == 1 {
-			verbs = append(verbs, Verb(part))
+			verbs = append(verbs, permission.Verb(part))
 		}
 	}
 	return verbs
@@ -64,7 +65,7 @@ func TestTableAgreesWithApply(t *testing.T) {
 				t.Errorf("route %s is governed by %s, but the approval verbs of %s are %v", r.Route, rule, kind, d.approvals)
 			}
 			found = found || r.Right == d.permission
-			ownToken := kind == command.KindAddToken && (r.Right == "" || r.Right == TokenSelf) // Apply requires TokenSelf too
+			ownToken := kind == command.KindAddToken && (r.Right == "" || r.Right == permission.TokenSelf) // Apply requires TokenSelf too
 			if d.permission != "" && r.Right != d.permission && !ownToken {
 				t.Errorf("route %s requires %q, but Apply requires %q for %s", r.Route, r.Right, d.permission, kind)
 			}

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 )
 
 // TestTable: nothing stands twice, every right is there and used, and what a rule can
 // guard is named as rules name it.
 func TestTable(t *testing.T) {
-	routes, commands, rights, guarded := map[string]bool{}, map[string]bool{}, map[Verb]bool{}, map[lifecycle.ApprovalVerb]bool{}
+	routes, commands, rights, guarded := map[string]bool{}, map[string]bool{}, map[permission.Verb]bool{}, map[lifecycle.ApprovalVerb]bool{}
 	for _, r := range Table {
 		if r.Route == "" && len(r.Words) == 0 && r.Name == "" {
 			t.Errorf("a row says nothing: %+v", r)
@@ -27,8 +28,8 @@ func TestTable(t *testing.T) {
 			}
 			commands[w] = true
 		}
-		for _, v := range []Verb{r.Right, r.Own} {
-			if v != "" && !slices.Contains(Verbs, v) {
+		for _, v := range []permission.Verb{r.Right, r.Own} {
+			if v != "" && !slices.Contains(permission.Verbs, v) {
 				t.Errorf("%s %v needs the unknown right %q", r.Route, r.Words, v)
 			}
 			rights[v] = true
@@ -49,7 +50,7 @@ func TestTable(t *testing.T) {
 	for v := range guarded {
 		t.Errorf("rows that need %s are governed, and no rule can name it", v)
 	}
-	for _, v := range Verbs {
+	for _, v := range permission.Verbs {
 		if !rights[v] {
 			t.Errorf("no row needs the right %s", v)
 		}
@@ -57,10 +58,10 @@ func TestTable(t *testing.T) {
 }
 
 func TestNamed(t *testing.T) {
-	for said, want := range map[string]Verb{
-		"node remove": NodeEdit, "key revoke": KeyRevoke, "revoke": KeyRevoke, "key.revoke": KeyRevoke, "Key  Revoke": KeyRevoke, "chancery key revoke": KeyRevoke,
-		"sign": KeySign, "jwt sign": KeySign, "policy set": KeyPolicy, "unseal": NodeUnseal, "node unseal": NodeUnseal, "node write": NodeEdit, "cert.revoke_own": CertRevokeOwn,
-		"read": KeyRead, "skip": KeySkip, "cluster transfer-leader": NodeEdit, "dev": "", "issuer.create": IssuerEdit,
+	for said, want := range map[string]permission.Verb{
+		"node remove": permission.NodeEdit, "key revoke": permission.KeyRevoke, "revoke": permission.KeyRevoke, "key.revoke": permission.KeyRevoke, "Key  Revoke": permission.KeyRevoke, "chancery key revoke": permission.KeyRevoke,
+		"sign": permission.KeySign, "jwt sign": permission.KeySign, "policy set": permission.KeyPolicy, "unseal": permission.NodeUnseal, "node unseal": permission.NodeUnseal, "node write": permission.NodeEdit, "cert.revoke_own": permission.CertRevokeOwn,
+		"read": permission.KeyRead, "skip": permission.KeySkip, "cluster transfer-leader": permission.NodeEdit, "dev": "", "issuer.create": permission.IssuerEdit,
 	} {
 		if r := Named(said); r == nil || r.Right != want {
 			t.Errorf("%q = %+v, want the right %q", said, r, want)

@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -194,7 +195,7 @@ func chooseProfile(is *lifecycle.Issuer, asked string) (string, error) {
 // checkNames judges each name by itself, so that the client learns of all that are refused.
 func (d *Service) checkNames(s *sender, o *order, asked []Identifier) (names []string, err error) {
 	v, issuer := d.Ledger.View(), lifecycle.KeyID(o.Issuer)
-	if can := access.Decide(v.Principal(s.account.Principal), access.KeySign, issuer); !can.Allowed {
+	if can := access.Decide(v.Principal(s.account.Principal), permission.KeySign, issuer); !can.Allowed {
 		return nil, refuse(Unauthorized, "%s", can.Why)
 	}
 	if len(asked) == 0 || len(asked) > lifecycle.MaxNamesInList {

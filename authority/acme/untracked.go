@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -41,7 +42,7 @@ func (d *Service) revokeUntracked(ctx context.Context, s *sender, issuer string,
 	switch {
 	case s.holdsKey(cert):
 		r, err = d.Authority.RevokeByKeyHolder(ctx, req, p, reason)
-	case s.account != nil && !s.account.Account.Unbound && access.Decide(d.Ledger.View().Principal(s.account.Principal), access.CertRevoke, p.Issuer).Allowed:
+	case s.account != nil && !s.account.Account.Unbound && access.Decide(d.Ledger.View().Principal(s.account.Principal), permission.CertRevoke, p.Issuer).Allowed:
 		req.Caller = s.caller()
 		sel := authority.CertificateSelection{Issuer: issuer, Presented: []authority.PresentedCertificate{p}}
 		r, err = d.Authority.RevokeSelection(ctx, req, sel, authority.CertRevocationSpec{Reason: reason})

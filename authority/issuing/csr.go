@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -52,7 +52,7 @@ func (s *Service) MakeCSR(ctx context.Context, q CSRSpec) (*CSR, error) {
 	}
 	var draft *pki.CSRDraft
 	var done CSR
-	st := signing.Structure{Verb: string(access.IssuerRequest),
+	st := signing.Structure{Verb: string(permission.IssuerRequest),
 		Make: func(m signing.Authorization) (tbs []byte, err error) {
 			is := m.View.Issuer(m.Key.ID)
 			i := m.Instance
@@ -68,7 +68,7 @@ func (s *Service) MakeCSR(ctx context.Context, q CSRSpec) (*CSR, error) {
 			done.DER, err = draft.Assemble(sig)
 			return 0, err
 		}}
-	sig, err := s.Signer.SignBeforeActive(ctx, signing.Request{Caller: q.Caller, ID: q.RequestID, Key: q.Issuer, ReceivedAt: q.ReceivedAt}, q.Version, access.IssuerRequest, st)
+	sig, err := s.Signer.SignBeforeActive(ctx, signing.Request{Caller: q.Caller, ID: q.RequestID, Key: q.Issuer, ReceivedAt: q.ReceivedAt}, q.Version, permission.IssuerRequest, st)
 	if err != nil {
 		return nil, err
 	}

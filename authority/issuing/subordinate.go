@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -18,13 +19,13 @@ func (j *issuance) authorizeSubordinate(v *state.View, ca *pki.CA, profile *pki.
 	if j.verb == "cert.renew" || j.Caller.KeyHash != nil {
 		return caProfileDenied(profile.Name)
 	}
-	if p := v.Principal(j.Caller.Principal); !profile.Terms.CA.Lists(p) && !access.Decide(p, access.CertIssueCA, is.Name).Allowed {
+	if p := v.Principal(j.Caller.Principal); !profile.Terms.CA.Lists(p) && !access.Decide(p, permission.CertIssueCA, is.Name).Allowed {
 		remedy := "an admin can add it to ca.requesters with chancery profile set " + profile.Name + " --file FILE"
 		if p != nil && p.Team != "" {
 			remedy = "ca.requesters does not apply to it, because a team lead created it: use a principal that an admin of all keys created"
 		}
 		return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, and %s lacks the permission %s on issuer %s; %s",
-			profile.Name, j.Caller.Principal, access.CertIssueCA, is.Name, remedy)}
+			profile.Name, j.Caller.Principal, permission.CertIssueCA, is.Name, remedy)}
 	}
 	if p := v.Principal(j.Caller.Principal); !profile.Terms.CA.Lists(p) {
 		if why := v.SubordinateCADenial(p, is.Name); why != "" {
@@ -50,7 +51,7 @@ func caProfileDenied(profile string) error {
 // cluster's own names, it could impersonate a node to clients that trust the root.
 func (j *issuance) reservedNames(v *state.View) []string {
 	p, issuer := v.Principal(j.Caller.Principal), lifecycle.KeyID(j.Issuer)
-	if access.Decide(p, access.CertIssueCA, issuer).Allowed && v.SubordinateCADenial(p, issuer) == "" {
+	if access.Decide(p, permission.CertIssueCA, issuer).Allowed && v.SubordinateCADenial(p, issuer) == "" {
 		return nil // an admin of the issuer gets exactly the profile's constraints
 	}
 	return v.Cluster().Settings.TLSNames

@@ -28,7 +28,6 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -36,6 +35,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -134,8 +134,8 @@ type Request struct {
 	KIDPrefix string
 
 	use     state.Use
-	version uint64      // to sign with; 0 = the active one
-	needs   access.Verb // that a caller needs for state.BeforeActive; "" = the node itself asks
+	version uint64          // to sign with; 0 = the active one
+	needs   permission.Verb // that a caller needs for state.BeforeActive; "" = the node itself asks
 
 	revocationData bool // see Structure.RevocationData
 }

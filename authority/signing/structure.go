@@ -6,11 +6,11 @@ import (
 	"sync"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -65,7 +65,7 @@ func (s *Signer) SignAsNode(ctx context.Context, req Request, version uint64, st
 // SignBeforeActive signs what a published version needs before it can become active: a
 // certificate request, or a root's own certificate. The caller needs the given right; with
 // "" the node itself asks.
-func (s *Signer) SignBeforeActive(ctx context.Context, req Request, version uint64, right access.Verb, st Structure) (Signature, error) {
+func (s *Signer) SignBeforeActive(ctx context.Context, req Request, version uint64, right permission.Verb, st Structure) (Signature, error) {
 	req.use, req.version, req.needs = state.BeforeActive, version, right
 	return s.SignStructure(ctx, req, st)
 }

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -27,7 +27,7 @@ func init() {
 }
 
 func (c *call) bindAccount(in *wire.BindAccount) (any, error) {
-	if err := c.may(access.TokenEdit, ""); err != nil { // checked again on a confirmed state
+	if err := c.may(permission.TokenEdit, ""); err != nil { // checked again on a confirmed state
 		return nil, err
 	}
 	req, err := c.request(in)

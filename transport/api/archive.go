@@ -6,6 +6,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -64,7 +65,7 @@ func (c *call) findArchived(issuer string, serial lifecycle.Serial) (p authority
 // archivedKeyWarnings warns a requester who reports an SSH key as compromised. The KRL then lists
 // serial numbers instead of the key, and only those that the state has.
 func (c *call) archivedKeyWarnings(v *state.View, ca lifecycle.KeyID) []string {
-	if k := v.Key(ca); k == nil || k.Purpose != lifecycle.ForSSH || access.Decide(v.Principal(c.caller.Principal), access.CertRevoke, ca).Allowed {
+	if k := v.Key(ca); k == nil || k.Purpose != lifecycle.ForSSH || access.Decide(v.Principal(c.caller.Principal), permission.CertRevoke, ca).Allowed {
 		return nil
 	}
 	if newest, err := v.NewestArchive(lifecycle.CertificateArchive); newest == nil && err == nil {

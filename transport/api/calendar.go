@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -20,7 +20,7 @@ const (
 
 func init() {
 	declare(reading[wire.Calendar]("report.certificates", wire.PathCalendar, "On which days certificates end that nobody has renewed yet", (*call).showCalendar, wire.QueryExpires).forConsole().
-		omits("certificates", access.CertRead))
+		omits("certificates", permission.CertRead))
 }
 
 func (c *call) showCalendar() (any, error) {

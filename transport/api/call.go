@@ -19,12 +19,12 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
@@ -399,7 +399,7 @@ func (c *call) goClientWithoutFormat() bool {
 }
 
 // may checks whether the caller's roles allow a read.
-func (c *call) may(verb access.Verb, key lifecycle.KeyID) error {
+func (c *call) may(verb permission.Verb, key lifecycle.KeyID) error {
 	return c.Service.Check(c.r.Context(), c.snap.View, c.caller, verb, key)
 }
 

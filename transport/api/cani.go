@@ -3,6 +3,7 @@ package api
 import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -34,7 +35,7 @@ func (c *call) canI(in *wire.CanI) (any, error) {
 	}
 	p, id := c.snap.Principal(c.caller.Principal), lifecycle.KeyID(key)
 	d := access.Decide(p, row.Right, id)
-	if row.Right == access.KeySign {
+	if row.Right == permission.KeySign {
 		d = access.DecideSign(p, id, c.snap.Key(id))
 	}
 	if d.Allowed && row.Also != "" {
@@ -61,7 +62,7 @@ func unknownVerb(in *wire.CanI) error {
 }
 
 // grantFor returns the first grant that alone allows the request.
-func grantFor(p *lifecycle.Principal, verb access.Verb, key lifecycle.KeyID) string {
+func grantFor(p *lifecycle.Principal, verb permission.Verb, key lifecycle.KeyID) string {
 	for _, g := range p.Grants {
 		alone := *p
 		alone.Grants = []lifecycle.Grant{g}

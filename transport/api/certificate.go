@@ -10,12 +10,12 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
@@ -29,7 +29,7 @@ func init() {
 	declare(reading[wire.List[wire.Certificate]]("issuer.affected", wire.PathAffected, "Certificates that one node's instance signed and that have not ended", (*call).affected, with(paged, wire.QueryNode)...))
 	declare(reading[wire.List[wire.Certificate]]("cert.list", wire.PathCertificates, "Find certificates", (*call).listCertificates,
 		with(paged, wire.QueryIssuer, wire.QueryName, wire.QueryActor, wire.QueryNode, wire.QueryProfile, wire.QueryState, wire.QueryExpires, wire.QueryLasts, wire.QuerySerials, wire.QueryEndsAfter, wire.QueryEndsBefore, wire.QuerySource, wire.QueryPerson)...).forConsole().
-		omits("certificates", access.CertRead))
+		omits("certificates", permission.CertRead))
 }
 
 func (c *call) issuing() (*issuing.Service, error) {
@@ -462,7 +462,7 @@ func (c *call) affected() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.may(access.CertRead, is.Name); err != nil {
+	if err := c.may(permission.CertRead, is.Name); err != nil {
 		return nil, err
 	}
 	node, err := c.nodeID(c.query.Get(wire.QueryNode))

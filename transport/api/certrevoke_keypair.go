@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -113,7 +114,7 @@ func previewStopped[B command.Body](c *call, op *wire.Operation, p *planned, bod
 	}
 	describeStopped(op, after, p.fence)
 	for _, revoke := range revocationsIn(after, p.fence) {
-		if !access.Decide(p.v.Principal(c.caller.Principal), access.KeyRead, revoke.Key).Allowed {
+		if !access.Decide(p.v.Principal(c.caller.Principal), permission.KeyRead, revoke.Key).Allowed {
 			continue
 		}
 		change := keyChange{before: p.v, after: after, key: revoke.Key, versions: revoke.Versions, node: revoke.Node, omitJWKS: p.v.Issuer(revoke.Key) != nil}

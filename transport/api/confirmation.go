@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -39,11 +40,11 @@ func (c *call) checkConsumer(name string, key lifecycle.KeyID) error {
 		return &authority.Denied{Why: c.caller.Principal + " cannot confirm as consumer " + name + ": its own token is needed, from chancery consumer enrol"}
 	}
 	if c.route.kind == read {
-		return c.may(access.ConsumerConfirm, key)
+		return c.may(permission.ConsumerConfirm, key)
 	}
 	// The log records the confirmation itself. An audit record of each of these decisions
 	// would fill most of the journal.
-	if d := access.Decide(c.snap.Principal(name), access.ConsumerConfirm, key); !d.Allowed {
+	if d := access.Decide(c.snap.Principal(name), permission.ConsumerConfirm, key); !d.Allowed {
 		return &authority.Denied{Why: d.Why}
 	}
 	return nil

@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -29,7 +29,7 @@ func init() {
 		})).
 		answers(of[wire.ConsumerRegistration]()))
 	declare(reading[wire.ConsumerList]("consumer.list", wire.PathConsumers, "Registered verifiers, and who else fetches keys", (*call).listConsumers, with(paged, wire.QueryKey)...).forConsole().
-		omits("consumers and their keys", access.ConsumerRead))
+		omits("consumers and their keys", permission.ConsumerRead))
 	declare(reading[wire.ConsumerView]("consumer.show", wire.PathConsumer, "A verifier and what its instances have confirmed", (*call).showConsumer).scoped().forConsole())
 	declare(changing("consumer.change", wire.PathConsumer, "Replace what is registered of a verifier", (*call).changeConsumer,
 		effects(func(p *planned, c *command.UpdateConsumer) { consumerEffects(p.say, p.v.Consumer(c.Consumer.Name), c) })).put().answers(of[wire.ConsumerRegistration]()))
@@ -189,7 +189,7 @@ func (c *call) listConsumers() (any, error) {
 
 func (c *call) showConsumer() (any, error) {
 	if c.name() != c.caller.Principal { // a consumer may read its own registration
-		if err := c.may(access.ConsumerRead, ""); err != nil {
+		if err := c.may(permission.ConsumerRead, ""); err != nil {
 			return nil, err
 		}
 	}
@@ -199,7 +199,7 @@ func (c *call) showConsumer() (any, error) {
 	}
 	con := c.reads().consumer(stored)
 	if con == nil { // the error of a permission would contain the name of a key
-		return nil, &authority.Denied{Why: fmt.Sprintf("%s has the permission %s on none of the keys of consumer %s: ask its team, or an admin", c.caller.Principal, access.ConsumerRead, stored.Name)}
+		return nil, &authority.Denied{Why: fmt.Sprintf("%s has the permission %s on none of the keys of consumer %s: ask its team, or an admin", c.caller.Principal, permission.ConsumerRead, stored.Name)}
 	}
 	c.w.Header()["Etag"] = []string{wire.ETag(con.Rev)}
 	accepting := c.stillAccepting()

@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -16,12 +17,12 @@ const allKeys lifecycle.KeyID = "*"
 
 // A roleFilter describes what a route omits for callers who lack a permission for all keys.
 type roleFilter struct {
-	permission access.Verb
+	permission permission.Verb
 	omitted    string
 }
 
 // omits declares the route's roleFilter. The handler still has to filter.
-func (r *route) omits(what string, without access.Verb) *route {
+func (r *route) omits(what string, without permission.Verb) *route {
 	r.roleFilter = &roleFilter{permission: without, omitted: what}
 	return r
 }
@@ -38,8 +39,8 @@ func (c *call) roleWarnings() []string {
 	return []string{fmt.Sprintf("your roles may hide %s: a complete result needs the permission %s for all keys", f.omitted, f.permission)}
 }
 
-func (c *call) holdsForAllKeys(permission access.Verb) bool {
-	return access.Decide(c.snap.Principal(c.caller.Principal), permission, allKeys).Allowed
+func (c *call) holdsForAllKeys(verb permission.Verb) bool {
+	return access.Decide(c.snap.Principal(c.caller.Principal), verb, allKeys).Allowed
 }
 
 // unknownNameWarnings reports the filters whose value does not exist. It reveals nothing about a
@@ -67,7 +68,7 @@ func (c *call) unknownNameWarnings() (warnings []string) {
 			unknown("profile", name)
 		}
 	}
-	if name := c.query.Get(wire.QueryActor); name != "" && c.holdsForAllKeys(access.PrincipalRead) && c.snap.Principal(name) == nil {
+	if name := c.query.Get(wire.QueryActor); name != "" && c.holdsForAllKeys(permission.PrincipalRead) && c.snap.Principal(name) == nil {
 		unknown("principal", name)
 	}
 	return warnings

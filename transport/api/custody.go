@@ -5,10 +5,10 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -78,7 +78,7 @@ func (c *call) listTransfers() (any, error) {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
 	id := lifecycle.KeyID(c.name())
-	if err := c.may(access.KeyCustody, id); err != nil {
+	if err := c.may(permission.KeyCustody, id); err != nil {
 		return nil, err
 	}
 	items := []wire.Transfer{}

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -177,7 +178,7 @@ func (c *call) seesConsumer(con *lifecycle.Consumer) bool {
 }
 
 func readsAnyKey(me *lifecycle.Principal, keys []lifecycle.KeyID) bool {
-	return slices.ContainsFunc(keys, func(k lifecycle.KeyID) bool { return access.Decide(me, access.KeyRead, k).Allowed })
+	return slices.ContainsFunc(keys, func(k lifecycle.KeyID) bool { return access.Decide(me, permission.KeyRead, k).Allowed })
 }
 
 // dependents describes consumers and what they have confirmed.

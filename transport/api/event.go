@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -30,7 +31,7 @@ const (
 func init() {
 	declare(reading[wire.List[wire.Event]]("event.list", wire.PathEvents, "Events: a page, a long poll with wait, or a stream for Accept: text/event-stream", (*call).events,
 		with(paged, wire.QueryFrom, wire.QueryKey, wire.QueryKind, wire.QueryWait)...).alsoSends(wire.TypeEvents).forConsole().
-		omits("events", access.LogRead))
+		omits("events", permission.LogRead))
 }
 
 // events returns a page, waits for the next event, or streams events.
@@ -85,7 +86,7 @@ func (c *call) firstLeaf(streaming bool) (uint64, error) {
 // see.
 func (c *call) eventFilter() func(*state.Leaf) bool {
 	me := c.snap.Principal(c.caller.Principal)
-	all := access.Decide(me, access.LogRead, "").Allowed
+	all := access.Decide(me, permission.LogRead, "").Allowed
 	key, kind := lifecycle.KeyID(c.query.Get(wire.QueryKey)), c.query.Get(wire.QueryKind)
 	return func(l *state.Leaf) bool {
 		switch {
@@ -96,7 +97,7 @@ func (c *call) eventFilter() func(*state.Leaf) bool {
 		case all:
 			return true
 		}
-		return l.Key != "" && access.Decide(me, access.KeyRead, l.Key).Allowed
+		return l.Key != "" && access.Decide(me, permission.KeyRead, l.Key).Allowed
 	}
 }
 
@@ -234,7 +235,7 @@ func (c *call) streamEnded() bool {
 // stillAllowed checks the caller's rights again, because a stream may stay open for a long
 // time.
 func (c *call) stillAllowed() bool {
-	return c.stillAuthenticated() && c.may(access.StatusRead, "") == nil
+	return c.stillAuthenticated() && c.may(permission.StatusRead, "") == nil
 }
 
 // stillAuthenticated switches to the newest state, and reports whether the caller's credential is

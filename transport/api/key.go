@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 	"github.com/chancery-project/chancery/transport/wire/translate"
@@ -21,7 +22,7 @@ func init() {
 	declare(changing("key.create", wire.PathKeys, "Make a key with its first version", (*call).createKey, effects(newKeyEffects)))
 	declare(reading[wire.List[wire.KeySummary]]("key.list", wire.PathKeys, "List keys in name order", (*call).listKeys,
 		with(paged, wire.QuerySelector, wire.QueryPurpose, wire.QueryState, wire.QueryOwner, wire.QueryMatch, wire.QueryKID)...).scoped().forConsole().
-		omits("keys", access.KeyRead))
+		omits("keys", permission.KeyRead))
 	declare(reading[wire.Key]("key.show", wire.PathKey, "A key with its versions and instances", (*call).showKey).scoped().forConsole())
 	declare(reading[wire.List[wire.Version]]("key.versions", wire.PathVersions, "The versions of a key, newest first", (*call).listVersions).scoped())
 	declare(reading[wire.Policy]("key.policy.get", wire.PathPolicy, "The policy of a key", (*call).showPolicy).scoped())
@@ -39,7 +40,7 @@ func (c *call) key() (*lifecycle.Key, error) {
 	if err := lifecycle.CheckName("key", string(id)); err != nil {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
-	if err := c.may(access.KeyRead, id); err != nil {
+	if err := c.may(permission.KeyRead, id); err != nil {
 		return nil, err
 	}
 	return authority.FindKey(c.snap.View, c.name())
@@ -87,7 +88,7 @@ func pageOfKeys[T any](c *call, limit int, item func(*lifecycle.Key) (T, bool)) 
 	out := listOf(c, []T{}, "")
 	me, seen := c.snap.Principal(c.caller.Principal), 0
 	c.snap.EachKey(lifecycle.KeyID(c.query.Get(wire.QueryCursor)), func(k *lifecycle.Key) bool {
-		if !access.Decide(me, access.KeyRead, k.ID).Allowed {
+		if !access.Decide(me, permission.KeyRead, k.ID).Allowed {
 			return true // a page must not end here, because the cursor would reveal the name
 		}
 		if seen++; seen > maxScan || len(out.Items) == limit {

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -15,7 +15,7 @@ import (
 func init() {
 	declare(reading[wire.List[wire.NumberedEvent]]("log.search", wire.PathLogSearch, "Search events, newest first; an empty page can have a next one", (*call).searchLog,
 		with(paged, wire.QueryKinds, wire.QueryExcept, wire.QueryManual, wire.QueryKey, wire.QueryActor, wire.QueryNode, wire.QueryUntil)...).
-		forConsole().omits("events", access.LogRead))
+		forConsole().omits("events", permission.LogRead))
 }
 
 const (

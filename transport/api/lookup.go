@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -33,7 +34,7 @@ type matcher struct {
 }
 
 func (c *call) lookup(in *wire.Lookup) (any, error) {
-	if err := c.may(access.CertRead, ""); err != nil { // every role has it
+	if err := c.may(permission.CertRead, ""); err != nil { // every role has it
 		return nil, err
 	}
 	if max(len(in.KIDs), len(in.Keys), len(in.Tokens), len(in.Issuers), len(in.Serials)) > wire.MaxLookup {
@@ -80,7 +81,7 @@ func lookupHash(b []byte) string {
 }
 
 // allows is like may, but records no denial: an omitted match is not a refused request.
-func (m *matcher) allows(verb access.Verb, key lifecycle.KeyID) bool {
+func (m *matcher) allows(verb permission.Verb, key lifecycle.KeyID) bool {
 	return access.Decide(m.principal, verb, key).Allowed
 }
 
@@ -92,13 +93,13 @@ func (m *matcher) restricted() (types []wire.MatchType) {
 	if !m.readsAllKeys() {
 		types = append(types, wire.MatchSigningKey)
 	}
-	if !m.allows(access.PrincipalRead, "") {
+	if !m.allows(permission.PrincipalRead, "") {
 		types = append(types, wire.MatchSSHLogin, wire.MatchCertLogin, wire.MatchProvider)
 	}
-	if !m.allows(access.TokenEdit, "") {
+	if !m.allows(permission.TokenEdit, "") {
 		types = append(types, wire.MatchToken, wire.MatchJoinToken)
 	}
-	if !m.allows(access.ConsumerRead, allKeys) {
+	if !m.allows(permission.ConsumerRead, allKeys) {
 		types = append(types, wire.MatchEnrolment)
 	}
 	return types
@@ -118,7 +119,7 @@ func (m *matcher) statusOf(revoked bool, expiresAt lifecycle.Instant) wire.Match
 func (m *matcher) matchKIDs(kids map[string]bool) {
 	for kid := range kids {
 		instances := m.snap.InstancesByKID(m.snap.ResolveKID("", kid))
-		if len(instances) == 0 || !m.allows(access.KeyRead, instances[0].Key) {
+		if len(instances) == 0 || !m.allows(permission.KeyRead, instances[0].Key) {
 			continue
 		}
 		i := instances[0]
@@ -139,7 +140,7 @@ func (m *matcher) matchKIDs(kids map[string]bool) {
 }
 
 func (m *matcher) matchProviders() {
-	if !m.allows(access.PrincipalRead, "") {
+	if !m.allows(permission.PrincipalRead, "") {
 		return
 	}
 	for _, p := range m.snap.IDPs() {
@@ -188,7 +189,7 @@ func (m *matcher) matchTokens(hashes map[string]bool) {
 				Name: con.Name, Owner: con.Owner, ExpiresAt: wire.Time(con.EnrolExpiresAt), Final: con.RetiredAt != 0})
 		}
 	}
-	if m.allows(access.NodeEdit, "") {
+	if m.allows(permission.NodeEdit, "") {
 		for _, t := range m.snap.JoinTokens() {
 			public := t.PublicKey
 			if len(t.MACKey) == sha256.Size {
@@ -206,7 +207,7 @@ func (m *matcher) matchLogins(hashes map[string]bool) {
 		return
 	}
 	type holder struct{ hash, name string }
-	added, all := map[holder]bool{}, m.allows(access.PrincipalRead, "")
+	added, all := map[holder]bool{}, m.allows(permission.PrincipalRead, "")
 	add := func(hash string, typ wire.MatchType, name string, revoked bool) {
 		if !added[holder{hash, name}] && (all || name == m.principal.Name || state.InTeamOf(m.principal, m.snap.Principal(name))) {
 			added[holder{hash, name}] = true
@@ -236,7 +237,7 @@ func (m *matcher) matchLogins(hashes map[string]bool) {
 		for _, name := range m.snap.CompromisedHolders(lifecycle.ClientCertSource(hash)) {
 			add(hash, wire.MatchCertLogin, name, true)
 		}
-		if n := m.snap.Node(lifecycle.NodeID(hash)); n != nil && m.allows(access.NodeRead, "") {
+		if n := m.snap.Node(lifecycle.NodeID(hash)); n != nil && m.allows(permission.NodeRead, "") {
 			removed := n.Status == lifecycle.Removed
 			m.matches = append(m.matches, wire.Match{Query: hash, Type: wire.MatchNode, Status: m.statusOf(removed, 0), Name: n.Name, Final: removed})
 		}
@@ -300,7 +301,7 @@ func (m *matcher) matchSerial(query string) error {
 	var issuer lifecycle.KeyID
 	if ca := m.snap.CACertByKID(kid); ca != nil {
 		issuer = ca.Issuer
-	} else if ca := m.snap.SSHKeyOf(kid); ca != nil && m.allows(access.KeyRead, ca.Key) {
+	} else if ca := m.snap.SSHKeyOf(kid); ca != nil && m.allows(permission.KeyRead, ca.Key) {
 		issuer = ca.Key
 	} else {
 		return nil

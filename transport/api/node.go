@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/nodetrust"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/discovery"
@@ -72,7 +73,7 @@ func (c *call) algorithms(n *lifecycle.Node) (out []string) {
 func (c *call) seals(n *lifecycle.Node) (out []wire.Seal) {
 	me := c.snap.Principal(c.caller.Principal)
 	for _, s := range n.Seals {
-		if s.Key != "" && !access.Decide(me, access.KeyRead, s.Key).Allowed {
+		if s.Key != "" && !access.Decide(me, permission.KeyRead, s.Key).Allowed {
 			continue
 		}
 		out = append(out, wire.Seal{ID: s.ID, Key: string(s.Key), Reason: s.Reason, At: wire.Time(s.At), By: s.By, LiftedAt: wire.Time(s.LiftedAt), LiftedBy: s.LiftedBy})

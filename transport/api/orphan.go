@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/authority/provision"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -29,7 +30,7 @@ const removalHold = 20 * time.Second
 
 func init() {
 	declare(reading[wire.List[wire.Orphan]]("node.orphans", wire.PathOrphans, "Key pairs in this node's key store that nothing needs", (*call).listOrphans).servesStale().
-		omits("key pairs", access.KeyRead).aboutThisNode())
+		omits("key pairs", permission.KeyRead).aboutThisNode())
 	declare(posting("node.remove-orphan", wire.PathRemoveOrphan, "Destroy one of them, by its whole id", (*call).removeOrphan).ofKind(sign, wire.MaxLoginBytes).answers(of[wire.RemovedOrphan]()))
 }
 
@@ -55,7 +56,7 @@ func (c *call) listOrphans() (any, error) {
 	var visible []provision.Orphan
 	for _, o := range c.Partition.Orphans() {
 		name, _, _ := strings.Cut(o.Label, "/") // for a key that the log has lost
-		if access.Decide(c.snap.Principal(c.caller.Principal), access.KeyRead, cmp.Or(o.Key, lifecycle.KeyID(name))).Allowed {
+		if access.Decide(c.snap.Principal(c.caller.Principal), permission.KeyRead, cmp.Or(o.Key, lifecycle.KeyID(name))).Allowed {
 			visible = append(visible, o)
 		}
 	}
@@ -80,7 +81,7 @@ func parseCKAID(text string) (id lifecycle.CKAID, err error) {
 }
 
 func (c *call) removeOrphan(in *wire.RemoveOrphan) (any, error) {
-	if err := c.may(access.NodeEdit, ""); err != nil { // checked again on a confirmed state
+	if err := c.may(permission.NodeEdit, ""); err != nil { // checked again on a confirmed state
 		return nil, err
 	}
 	req, err := c.request(in)

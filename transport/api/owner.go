@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -30,7 +31,7 @@ func (c *call) keysByOwner(v *state.View) map[string][]string {
 	caller := v.Principal(c.caller.Principal)
 	owned := map[string][]string{}
 	v.EachKey("", func(k *lifecycle.Key) bool {
-		if access.Decide(caller, access.KeyRead, k.ID).Allowed {
+		if access.Decide(caller, permission.KeyRead, k.ID).Allowed {
 			owned[k.Owner] = append(owned[k.Owner], string(k.ID))
 		}
 		return true

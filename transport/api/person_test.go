@@ -14,11 +14,11 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/idp/idptest"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -183,7 +183,7 @@ func TestCertificateBelongsToPerson(t *testing.T) {
 		}
 	}
 	records := get[wire.List[wire.AuditRecord]](t, n.ask("admin", "GET", wire.PathAudit+"?principal=engineers", nil)).Items
-	for _, verb := range []string{"cert.issue", "cert.renew", string(access.CertRevokeOwn)} {
+	for _, verb := range []string{"cert.issue", "cert.renew", string(permission.CertRevokeOwn)} {
 		if !slices.ContainsFunc(records, func(r wire.AuditRecord) bool { return r.Verb == verb && r.PersonID == carolID }) {
 			t.Errorf("no audit record of %s has the person: %+v", verb, records)
 		}

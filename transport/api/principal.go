@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -20,7 +21,7 @@ import (
 
 func init() {
 	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...).scoped().forConsole().
-		omits("principals", access.PrincipalRead))
+		omits("principals", permission.PrincipalRead))
 	declare(changing("principal.add", wire.PathPrincipals, "Add a principal, or change one", (*call).addPrincipal,
 		about[*command.AddPrincipal]{
 			effects: func(p *planned, c *command.AddPrincipal) {
@@ -46,7 +47,7 @@ func init() {
 			},
 		}))
 	declare(reading[wire.List[wire.Token]]("token.list", wire.PathTokens, "List tokens: one's own, or all", (*call).listTokens, with(paged, wire.QueryActor, wire.QueryPerson)...).
-		omits("the tokens and ACME accounts of others", access.TokenEdit))
+		omits("the tokens and ACME accounts of others", permission.TokenEdit))
 	declare(changing("token.create", wire.PathTokens, "Make a bearer token; its secret is in the answer and nowhere else", (*call).createToken).answers(of[wire.CreatedToken]()))
 	declare(reading[wire.Token]("token.show", wire.PathToken, "A token without its secret", (*call).showToken))
 	declare(changing("token.revoke", wire.PathRevokeToken, "End a token", (*call).revokeToken,
@@ -150,9 +151,9 @@ func notNil[T any](list []T) []T {
 
 func (c *call) listPrincipals() (any, error) {
 	all, caller := c.snap.Principals(), c.snap.Principal(c.caller.Principal)
-	verb := access.PrincipalRead
+	verb := permission.PrincipalRead
 	if state.IsTeamLead(caller) && !access.Decide(caller, verb, "").Allowed {
-		verb, all = access.PrincipalTeam, slices.DeleteFunc(all, func(p *lifecycle.Principal) bool { return !state.InTeamOf(caller, p) })
+		verb, all = permission.PrincipalTeam, slices.DeleteFunc(all, func(p *lifecycle.Principal) bool { return !state.InTeamOf(caller, p) })
 	}
 	if err := c.may(verb, ""); err != nil {
 		return nil, err
@@ -166,7 +167,7 @@ func (c *call) showPrincipal() (any, error) {
 	name := c.name()
 	// Everybody may read their own entry, and a team lead those of the team.
 	if name != c.caller.Principal && !state.InTeamOf(c.snap.Principal(c.caller.Principal), c.snap.Principal(name)) {
-		if err := c.may(access.PrincipalRead, ""); err != nil {
+		if err := c.may(permission.PrincipalRead, ""); err != nil {
 			return nil, err
 		}
 	}

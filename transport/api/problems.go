@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -25,7 +26,7 @@ func visibleProblems(v *state.View, me *lifecycle.Principal, found []health.Find
 	for i, f := range found {
 		w := wire.Problem{Severity: severityOf(f), Code: string(f.Code), Subject: f.Subject, Message: f.Message, Hint: f.Hint,
 			Link: transport.ConsoleLink(v, consolePage(v, f)...), Deadline: wire.Time(f.Deadline), Group: groups[i]}
-		if f.Confidential != "" && access.Decide(me, access.LogRead, "").Allowed {
+		if f.Confidential != "" && access.Decide(me, permission.LogRead, "").Allowed {
 			w.Message += "; " + f.Confidential
 		}
 		problems = append(problems, w)
@@ -42,7 +43,7 @@ func severityOf(f health.Finding) string {
 
 // visibleFindings filters findings by permission. It hides those with an unknown topic.
 func visibleFindings(v *state.View, me *lifecycle.Principal, found []health.Finding) (shown []health.Finding) {
-	may := func(verb access.Verb, key lifecycle.KeyID) bool { return access.Decide(me, verb, key).Allowed }
+	may := func(verb permission.Verb, key lifecycle.KeyID) bool { return access.Decide(me, verb, key).Allowed }
 	scope := newReadScope(v, me)
 	readsConsumer := func(name string) bool {
 		con := v.Consumer(name)
@@ -62,13 +63,13 @@ func visibleFindings(v *state.View, me *lifecycle.Principal, found []health.Find
 		case health.AboutCluster:
 			visible = true
 		case health.AboutKey:
-			visible = hasRoom && key != "" && may(access.KeyRead, key)
+			visible = hasRoom && key != "" && may(permission.KeyRead, key)
 		case health.AboutIssuer: // without a key, it is about all issuers and needs a role for all keys
-			visible = hasRoom && (may(access.KeyRead, key) || inOwnChain()[key])
+			visible = hasRoom && (may(permission.KeyRead, key) || inOwnChain()[key])
 		case health.AboutCertificates: // without a profile, it counts only certificates that the caller may read
-			visible = may(access.CertRead, "") && (f.Subject == "" || scope.allCAs || readsProfile(f.Subject))
+			visible = may(permission.CertRead, "") && (f.Subject == "" || scope.allCAs || readsProfile(f.Subject))
 		case health.AboutPrincipals:
-			visible = may(access.PrincipalRead, "")
+			visible = may(permission.PrincipalRead, "")
 		case health.AboutConsumers:
 			readsKey := f.Key == "" || scope.consumersOf(f.Key)
 			visible = hasRoom && readsKey && readsConsumer(f.Subject)
@@ -101,7 +102,7 @@ func consolePage(v *state.View, f health.Finding) []string {
 func readableChains(v *state.View, me *lifecycle.Principal) map[lifecycle.KeyID]bool {
 	issuers := map[lifecycle.KeyID]bool{}
 	for _, ca := range v.CACerts("") {
-		if access.Decide(me, access.KeyRead, ca.Issuer).Allowed {
+		if access.Decide(me, permission.KeyRead, ca.Issuer).Allowed {
 			for _, link := range health.Chain(v, ca) {
 				issuers[link.Issuer] = true
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -17,7 +18,7 @@ import (
 
 func init() {
 	declare(reading[wire.List[wire.Proposal]]("proposal.list", wire.PathProposals, "Changes that wait for approvals, oldest first; with state ended those that are over, newest first; with executed, rejected, withdrawn or expired those that ended so, by id", (*call).listProposals, with(paged, wire.QueryState)...).scoped().forConsole().
-		omits("proposals", access.ProposalRead))
+		omits("proposals", permission.ProposalRead))
 	declare(reading[wire.Proposal]("proposal.show", wire.PathProposal, "A proposal, and what it would do", (*call).showProposal).scoped().forConsole())
 	declare(reading[nothing]("proposal.statement", wire.PathStatement, "The exact text that approvers sign", (*call).showStatement).sends(wire.TypeText).scoped().forConsole())
 	declare(changing("proposal.approve", wire.PathApprove, "Add the approval that an SSH signature over the statement is", (*call).approveProposal))
@@ -100,7 +101,7 @@ func (c *call) proposed(op *wire.Operation, v *state.View, p *lifecycle.Proposal
 func (c *call) visibleProposals() func(*lifecycle.Proposal) bool {
 	me := c.snap.Principal(c.caller.Principal)
 	return func(p *lifecycle.Proposal) bool {
-		return p.RequestedBy == me.Name || p.Approver(me.Name) != nil || access.Decide(me, access.ProposalRead, p.Key).Allowed
+		return p.RequestedBy == me.Name || p.Approver(me.Name) != nil || access.Decide(me, permission.ProposalRead, p.Key).Allowed
 	}
 }
 
@@ -111,7 +112,7 @@ func (c *call) proposal() (*lifecycle.Proposal, error) {
 	if me := c.caller.Principal; err != nil || me == p.RequestedBy || p.Approver(me) != nil {
 		return p, err
 	}
-	return p, c.may(access.ProposalRead, p.Key)
+	return p, c.may(permission.ProposalRead, p.Key)
 }
 
 func (c *call) listProposals() (any, error) {
@@ -197,7 +198,7 @@ func (c *call) showStatement() (any, error) {
 		return nil, err
 	}
 	if !slices.Equal(c.visibleIntent(p), p.Intent) {
-		return nil, wire.Errorf(wire.Denied, "the statement contains webhook URLs, so only the proposal's approvers and callers with %s may read it", access.ClusterEdit).
+		return nil, wire.Errorf(wire.Denied, "the statement contains webhook URLs, so only the proposal's approvers and callers with %s may read it", permission.ClusterEdit).
 			WithHint("chancery proposal show %s", p.ID)
 	}
 	return raw{contentType: wire.TypeText, body: state.Statement(c.snap.Cluster(), p)}, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -70,7 +71,7 @@ func (c *call) reads() *readScope {
 
 // certificatesOf reports whether the principal may read all certificates of an X.509 or SSH CA.
 func (s *readScope) certificatesOf(ca lifecycle.KeyID) bool {
-	return access.Holds(s.principal, access.CertRead, ca)
+	return access.Holds(s.principal, permission.CertRead, ca)
 }
 
 // issuer reports whether the principal may read an issuer's settings and CA certificates.
@@ -152,7 +153,7 @@ func (s *readScope) usesProfile(who *lifecycle.Principal, p *pki.Profile) bool {
 		return true
 	}
 	for _, ca := range s.allCAKeys() {
-		issues := who.SignsWith(ca.ID) || access.Holds(who, access.CertRevoke, ca.ID)
+		issues := who.SignsWith(ca.ID) || access.Holds(who, permission.CertRevoke, ca.ID)
 		if !issues || (ca.Purpose == lifecycle.ForSSH) != p.ForSSH() {
 			continue
 		}
@@ -178,7 +179,7 @@ func (s *readScope) allCAKeys() []*lifecycle.Key {
 
 // consumersOf reports whether the principal may read what the consumers of a key report about it.
 func (s *readScope) consumersOf(key lifecycle.KeyID) bool {
-	return access.Holds(s.principal, access.ConsumerRead, key)
+	return access.Holds(s.principal, permission.ConsumerRead, key)
 }
 
 // consumer returns the part of a consumer that concerns the keys that the principal may read, or nil if
@@ -206,14 +207,14 @@ func (c *call) checkReadsIssuer(name lifecycle.KeyID) error {
 	if own, err := c.reads().hasCertificateOf(name); own || err != nil {
 		return err
 	}
-	return c.may(access.CertRead, name)
+	return c.may(permission.CertRead, name)
 }
 
 func (c *call) checkReadsCertificate(cert *lifecycle.Certificate) error {
 	if c.reads().certificate(cert) {
 		return nil
 	}
-	return c.may(access.CertRead, cert.Issuer)
+	return c.may(permission.CertRead, cert.Issuer)
 }
 
 func (c *call) checkReadsProfile(p *pki.Profile) error {

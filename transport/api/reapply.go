@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -13,7 +13,7 @@ func init() {
 
 func (c *call) reapplyNode(req authority.Request, _ *wire.Reapply) (any, error) {
 	if c.LostEntries == nil {
-		if err := c.may(access.NodeEdit, ""); err != nil {
+		if err := c.may(permission.NodeEdit, ""); err != nil {
 			return nil, err
 		}
 		return nil, wire.Errorf(wire.NotAvailable, "this node cannot read the entries of other nodes")

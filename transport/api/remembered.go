@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -16,7 +17,7 @@ import (
 
 func init() {
 	declare(reading[wire.List[wire.Operation]]("operation.list", wire.PathOperations, "Remembered requests, newest first", (*call).listOperations, with(paged, wire.QueryActor)...).scoped().forConsole().
-		omits("the operations of others", access.LogRead))
+		omits("the operations of others", permission.LogRead))
 	declare(reading[wire.Operation]("operation.show", wire.PathOperation, "What became of a request", (*call).showOperation, wire.QueryWait, wire.QueryWithin).waitsFor(authority.AllLevels).scoped().forConsole())
 }
 
@@ -88,7 +89,7 @@ func (c *call) rememberedOperation(v *state.View, op *state.Operation) (*wire.Op
 
 // sees reports whether the caller may read the requests of this actor.
 func (c *call) sees(actor string) bool {
-	return actor == c.caller.Principal || access.Decide(c.snap.Principal(c.caller.Principal), access.LogRead, "").Allowed
+	return actor == c.caller.Principal || access.Decide(c.snap.Principal(c.caller.Principal), permission.LogRead, "").Allowed
 }
 
 // find looks up a request by its id, for all actors whose requests the caller may read.

@@ -5,16 +5,16 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func init() {
 	declare(reading[wire.List[wire.DueRenewal]]("report.renewals", wire.PathRenewalReport,
 		"List the roots, CAs, CRLs, tokens and confirmations to renew, earliest first; state=current adds certificates, and state=late selects from all of them", (*call).listRenewals,
-		with(paged, wire.QueryExpires, wire.QueryState)...).omits("the tokens, keys and certificates of others", access.TokenEdit).forConsole())
+		with(paged, wire.QueryExpires, wire.QueryState)...).omits("the tokens, keys and certificates of others", permission.TokenEdit).forConsole())
 }
 
 func (c *call) listRenewals() (any, error) {

@@ -10,13 +10,14 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func init() {
 	declare(reading[wire.List[wire.KeyRevocation]]("report.revocations", wire.PathRevocationReport, "Every revocation of versions or of one node's key pairs, newest first, and who still trusts them", (*call).listRevocations, with(paged, wire.QueryKey, wire.QueryCertificate)...).scoped().forConsole().
-		omits("revocations and the names of consumers", access.KeyRead))
+		omits("revocations and the names of consumers", permission.KeyRead))
 }
 
 // A page lists at most maxListedVerifiers machines, but at least minListedVerifiers for each revocation.
@@ -96,7 +97,7 @@ func (c *call) listRevocations() (any, error) {
 	case c.readsConsumers():
 		l.Warnings = append(l.Warnings, c.unregisteredWarnings()...)
 	default:
-		l.Warnings = append(l.Warnings, "machine names and unregistered clients are omitted, because you lack the permission "+string(access.ConsumerRead))
+		l.Warnings = append(l.Warnings, "machine names and unregistered clients are omitted, because you lack the permission "+string(permission.ConsumerRead))
 	}
 	for _, r := range found {
 		l.Warnings = c.addSiblingWarning(l.Warnings, c.snap.View, r.Revoked)
@@ -137,11 +138,11 @@ func (c *call) omittedCertificateWarnings(keys []lifecycle.KeyID) []string {
 }
 
 func (c *call) readsConsumers() bool {
-	return access.Decide(c.snap.Principal(c.caller.Principal), access.ConsumerRead, "").Allowed
+	return access.Decide(c.snap.Principal(c.caller.Principal), permission.ConsumerRead, "").Allowed
 }
 
 func (c *call) readsKey(key lifecycle.KeyID) bool {
-	return access.Decide(c.snap.Principal(c.caller.Principal), access.KeyRead, key).Allowed
+	return access.Decide(c.snap.Principal(c.caller.Principal), permission.KeyRead, key).Allowed
 }
 
 // certificateRevocations returns the revocation of a certificate, or else those of the CAs above it.

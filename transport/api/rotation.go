@@ -4,11 +4,11 @@ import (
 	"cmp"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -16,7 +16,7 @@ import (
 
 func init() {
 	declare(reading[wire.List[wire.KeyRotation]]("rotation.list", wire.PathRotations, "Rotations under way, paused or on their way out; with state: waiting, paused, soon or all", (*call).listRotations, with(paged, wire.QueryState)...).scoped().forConsole().
-		omits("rotations", access.KeyRead))
+		omits("rotations", permission.KeyRead))
 	declare(reading[wire.KeyRotation]("rotation.show", wire.PathRotation, "How far the versions of a key have come, and what they wait for", (*call).showRotation).scoped().forConsole())
 	declare(changing("rotation.pause", wire.PathPauseRotation, "Hold the plan of a key", (*call).pauseRotation,
 		effects(func(p *planned, c *command.PauseRotation) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -38,7 +39,7 @@ type route struct {
 	levels  []authority.Level // levels that ?wait= accepts
 	level   authority.Level   // level to wait for without ?wait=, "" = none
 	expired bool              // accepts a client certificate that expired less than renewWithin ago
-	right   access.Verb       // the right that a read needs, "" = the handler decides
+	right   permission.Verb   // the right that a read needs, "" = the handler decides
 	anyAge  bool              // also answered from an old state, marked as stale, unless the caller asks for a fresh one
 	local   bool              // each node has its own response, so no other can stand in
 	media   string            // of the answer, "" = JSON

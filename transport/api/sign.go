@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -273,7 +273,7 @@ func checkJWTRequest(in *wire.JWTRequest) error {
 
 func (c *call) verify(in *wire.VerifyRequest) (any, error) {
 	id := lifecycle.KeyID(c.name())
-	if err := c.may(access.KeyVerify, id); err != nil {
+	if err := c.may(permission.KeyVerify, id); err != nil {
 		return nil, err
 	}
 	k, err := authority.FindKey(c.snap.View, c.name())
@@ -331,7 +331,7 @@ func (c *call) verify(in *wire.VerifyRequest) (any, error) {
 
 // admitVerify checks an upload to verify before its message is read.
 func (c *call) admitVerify(size int64) error {
-	if err := c.may(access.KeyVerify, lifecycle.KeyID(c.name())); err != nil {
+	if err := c.may(permission.KeyVerify, lifecycle.KeyID(c.name())); err != nil {
 		return err
 	}
 	k, err := authority.FindKey(c.snap.View, c.name())

@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -61,7 +62,7 @@ func (c *call) record(s signing.LogStatus) *wire.SignatureRecord {
 	switch {
 	case s.Leaf != nil:
 		out.State, out.Index, out.At = wire.SignatureRecorded, s.Leaf.Index, wire.Time(s.Leaf.At)
-		if access.Decide(c.snap.Principal(c.caller.Principal), access.LogRead, "").Allowed {
+		if access.Decide(c.snap.Principal(c.caller.Principal), permission.LogRead, "").Allowed {
 			out.By, out.RequestID = wire.Text(s.Leaf.Actor), wire.Text(s.Leaf.RequestID)
 		}
 		if s.CompromisedSince != 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -121,5 +122,5 @@ func signedChangeEffects(say func(string, ...any), v *state.View, next lifecycle
 }
 
 func makesChanges(p *lifecycle.Principal) bool {
-	return access.Decide(p, access.ConsumerEdit, "").Allowed // admins and operators of any key
+	return access.Decide(p, permission.ConsumerEdit, "").Allowed // admins and operators of any key
 }

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -46,7 +46,7 @@ func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any
 	for i, s := range in.Sources {
 		var err error
 		if in.Sources[i], err = resolvePersonSource(before, s); err != nil {
-			return nil, cmp.Or(c.may(access.TokenEdit, ""), err) // err can list other people
+			return nil, cmp.Or(c.may(permission.TokenEdit, ""), err) // err can list other people
 		}
 	}
 	if n := len(in.Sources); n > 0 && in.Sources[n-1].Kind() == lifecycle.FromUnrecorded {

@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority/deprecated"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -32,7 +33,7 @@ func (c *call) showStatus() (any, error) {
 		return nil, wire.Errorf(wire.NotInitialised, "the cluster has no genesis yet").WithHint("chancery init --config FILE")
 	}
 	me := c.snap.Principal(c.caller.Principal)
-	mayRead := func(id lifecycle.KeyID) bool { return access.Decide(me, access.KeyRead, id).Allowed }
+	mayRead := func(id lifecycle.KeyID) bool { return access.Decide(me, permission.KeyRead, id).Allowed }
 	s, fences := c.statusInput(c.r.Context(), mayRead)
 	known := s.Known
 	out := wire.Status{Cluster: row.Name, Epoch: row.Epoch, Format: wire.FormatStatus{Current: row.Format, CanRaiseTo: max(authority.FormatKnown(c.snap.View), row.Format)},

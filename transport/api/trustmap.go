@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -14,7 +15,7 @@ import (
 
 func init() {
 	declare(reading[wire.List[wire.TrustNode]]("report.trust", wire.PathTrustMap, "List keys and issuers with their parents, signers, verifiers and certificate counts", (*call).listTrust, paged...).
-		forConsole().omits("keys, signers and verifiers", access.ReportRead))
+		forConsole().omits("keys, signers and verifiers", permission.ReportRead))
 }
 
 // maxTrustEdges ends a page early if its keys have many signers and verifiers.
@@ -76,7 +77,7 @@ func (c *call) newTrustMapper() (*trustMapper, error) {
 	}
 	m := &trustMapper{call: c, counts: counts, principals: c.snap.Principals(), certifiers: map[lifecycle.KeyID]lifecycle.KeyID{},
 		verifiers: c.stillAccepting()}
-	if !c.holdsForAllKeys(access.ReportRead) { // with it, report.dependents lists every signer
+	if !c.holdsForAllKeys(permission.ReportRead) { // with it, report.dependents lists every signer
 		me := c.snap.Principal(c.caller.Principal)
 		m.principals = slices.DeleteFunc(m.principals, func(p *lifecycle.Principal) bool { return p.Name != me.Name && !state.InTeamOf(me, p) })
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -249,7 +250,7 @@ func (c *call) describeDistrust(op *wire.Operation, v *state.View, r *command.Re
 	if impact.Incomplete || impact.UnstoredUntil != 0 {
 		warning += " or more"
 	}
-	if cert := impact.Example; cert != nil && access.Decide(v.Principal(c.caller.Principal), access.CertRead, cert.Issuer).Allowed {
+	if cert := impact.Example; cert != nil && access.Decide(v.Principal(c.caller.Principal), permission.CertRead, cert.Issuer).Allowed {
 		warning += fmt.Sprintf(", including %s (%s)", nameOf(cert), cert.Serial)
 	}
 	if err != nil {

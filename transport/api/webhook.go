@@ -6,12 +6,13 @@ import (
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 )
 
 // seesWebhookURLs reports whether the caller may read the paths and queries of webhook URLs, which
 // often contain a secret.
 func (c *call) seesWebhookURLs() bool {
-	return access.Decide(c.snap.Principal(c.caller.Principal), access.ClusterEdit, "").Allowed
+	return access.Decide(c.snap.Principal(c.caller.Principal), permission.ClusterEdit, "").Allowed
 }
 
 // visibleIntent returns a proposal's intent as the caller may read it. The proposal's approvers
