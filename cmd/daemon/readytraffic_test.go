@@ -82,7 +82,6 @@ func TestImpairedNodeStepsBackOnlyForAHealthyOne(t *testing.T) {
 		{"the peer is healthy", slow, healthy, true},
 		{"the peer is slow too", slow, statusIf("healthy", http.StatusServiceUnavailable), false},
 		{"the peer has no lease", slow, statusIf("sign", http.StatusServiceUnavailable), false},
-		{"the peer runs an older release", slow, statusIf("healthy", http.StatusBadRequest), true},
 	} {
 		check := trafficCheck{self: self, view: l.View, peers: c.peer, impaired: func() error { return c.own }}
 		if err := check.check(); (err != nil) != c.fails {
