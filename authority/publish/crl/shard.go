@@ -12,10 +12,8 @@ import (
 // contain the number of their shard.
 const Shards = 16
 
-// ShardOf returns the shard of a certificate, counted from 1. The last byte of a serial
+// shardOf returns the shard of a certificate, counted from 1. The last byte of a serial
 // number is random, so shards have about the same size.
-func ShardOf(s lifecycle.Serial) uint64 { return shardOf(s[:]) }
-
 func shardOf(serial []byte) uint64 { return uint64(serial[len(serial)-1]%Shards) + 1 }
 
 // Path returns the path of a list below a node's public URL. Shard 0 is the full list.
