@@ -26,11 +26,11 @@ func (f *fixture) recordKeysOf(source string, providers ...*idptest.Provider) {
 		c.CA = row.CA
 	}
 	for _, p := range providers {
-		keys, err := idp.ParseKeys(p.Keys())
+		set, err := idp.ParseKeySet(p.Keys())
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		c.Keys = append(c.Keys, keys...)
+		c.Keys = append(c.Keys, set.Keys...)
 	}
 	if o := f.ledger.Signed(f.t, c); !o.OK() {
 		f.t.Fatal(o.Err())
@@ -96,11 +96,11 @@ func TestLeaderSignsTheKeysThatItFetched(t *testing.T) {
 	f, p := build(t), idptest.New(t)
 	f.ledger, _ = ledgertest.NewKeyed(t, "n1")
 	f.service = authority.New(authority.Config{Ledger: f.ledger, Audit: f.audit, Key: ledgertest.NodeKey("n1"), Clock: f.ledger.Clock().Now})
-	keys, err := idp.ParseKeys(p.Keys())
+	set, err := idp.ParseKeySet(p.Keys())
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.ledger.Must(t, &command.AddIDP{Name: "github", Issuer: p.URL, Audience: "chancery", CA: p.CA, Keys: keys})
+	f.ledger.Must(t, &command.AddIDP{Name: "github", Issuer: p.URL, Audience: "chancery", CA: p.CA, Keys: set.Keys})
 	f.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "ci", Kind: lifecycle.Service,
 		Identities: []lifecycle.Identity{{IDP: "github", Claims: []lifecycle.Claim{{Name: "sub", Value: "job"}}}}}})
 	f.ledger.RequireSignatures(t)

@@ -2,7 +2,6 @@ package idp
 
 import (
 	"github.com/chancery-project/chancery/fsm/jwkset"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // ErrNoKeys reports a valid JWK set without a signing key: the provider has withdrawn all keys.
@@ -13,9 +12,3 @@ type KeySet = jwkset.Set
 
 // ParseKeySet reads a JWK set. See jwkset.Parse.
 func ParseKeySet(b []byte) (KeySet, error) { return jwkset.Parse(b) }
-
-// ParseKeys is like ParseKeySet, but returns only the usable keys.
-func ParseKeys(b []byte) ([]lifecycle.IDPKey, error) {
-	set, err := ParseKeySet(b)
-	return set.Keys, err
-}

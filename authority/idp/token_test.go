@@ -41,11 +41,11 @@ func newFixture(t testing.TB) *fixture {
 
 func (f *fixture) add(name, issuer string, jwks []byte) *command.AddIDP {
 	f.Helper()
-	keys, err := idp.ParseKeys(jwks)
+	set, err := idp.ParseKeySet(jwks)
 	if err != nil {
 		f.Fatal(err)
 	}
-	return &command.AddIDP{Name: name, Issuer: issuer, Audience: audience, Source: "https://keys.test/jwks", Keys: keys}
+	return &command.AddIDP{Name: name, Issuer: issuer, Audience: audience, Source: "https://keys.test/jwks", Keys: set.Keys}
 }
 
 func (f *fixture) principal(name string, identities ...string) {

@@ -26,11 +26,11 @@ func (f *fixture) job(p *idptest.Provider) {
 
 func githubWith(t testing.TB, p *idptest.Provider) *command.AddIDP {
 	t.Helper()
-	keys, err := idp.ParseKeys(p.Keys())
+	set, err := idp.ParseKeySet(p.Keys())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &command.AddIDP{Name: "github", Issuer: p.URL, Audience: "chancery", Keys: keys}
+	return &command.AddIDP{Name: "github", Issuer: p.URL, Audience: "chancery", Keys: set.Keys}
 }
 
 func robotWith(identity string) *command.AddPrincipal {

@@ -18,9 +18,9 @@ import (
 // addProvider adds the identity provider ci, and returns a five-minute JWT of project 22 on main.
 func (f *fixture) addProvider(t *testing.T) (jwt string) {
 	p := idptest.New(t)
-	keys, err := idp.ParseKeys(p.Keys())
+	set, err := idp.ParseKeySet(p.Keys())
 	check(t, err)
-	f.Ledger.Must(t, &command.AddIDP{Name: "ci", Issuer: p.URL, Audience: "vault", Source: "https://127.0.0.1:1/jwks", Keys: keys})
+	f.Ledger.Must(t, &command.AddIDP{Name: "ci", Issuer: p.URL, Audience: "vault", Source: "https://127.0.0.1:1/jwks", Keys: set.Keys})
 	now := f.Ledger.Clock().Now().Unix()
 	return p.Token("vault", "project", "22", "ref", "main", "iat", now, "exp", now+300)
 }

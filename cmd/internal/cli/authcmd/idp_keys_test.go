@@ -55,8 +55,8 @@ func TestIDPAddKeyFormats(t *testing.T) {
 				if sent.Name != "" || !strings.Contains(got.Stderr, c.wantErr) {
 					t.Errorf("sent %+v and got %q, want no request and %q", sent, got.Stderr, c.wantErr)
 				}
-			} else if keys, err := idp.ParseKeys([]byte(sent.JWKS)); len(keys) != c.keys {
-				t.Errorf("sent %d keys (%v), want %d: %s", len(keys), err, c.keys, got.Stderr)
+			} else if set, err := idp.ParseKeySet([]byte(sent.JWKS)); len(set.Keys) != c.keys {
+				t.Errorf("sent %d keys (%v), want %d: %s", len(set.Keys), err, c.keys, got.Stderr)
 			}
 		})
 	}
