@@ -14,22 +14,8 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// Verb is permission.Verb.
-type Verb = permission.Verb
-
-// The verbs, described in package permission.
-const (
-	ClusterEdit   = permission.ClusterEdit
-	KeyActivate   = permission.KeyActivate
-	KeyCreate     = permission.KeyCreate
-	KeyDeactivate = permission.KeyDeactivate
-	KeyDestroy    = permission.KeyDestroy
-	KeyReplace    = permission.KeyReplace
-	KeyResume     = permission.KeyResume
-	KeyRevoke     = permission.KeyRevoke
-	KeyRotate     = permission.KeyRotate
-	KeySuspend    = permission.KeySuspend
-)
+// ClusterEdit is permission.ClusterEdit.
+const ClusterEdit = permission.ClusterEdit
 
 // Decide returns whether the principal may do verb. See permission.Advise.
 func Decide(p *lifecycle.Principal, verb permission.Verb, key lifecycle.KeyID) permission.Decision {

@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/kit"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport/api"
 )
 
@@ -68,7 +69,7 @@ func TestTeamLeadRunsEveryCommand(t *testing.T) {
 		if !changes || row.Route == "node.rebuild" {
 			continue
 		}
-		perObject := slices.ContainsFunc([]access.Verb{row.Right, row.Own}, func(v access.Verb) bool {
+		perObject := slices.ContainsFunc([]permission.Verb{row.Right, row.Own}, func(v permission.Verb) bool {
 			return access.Decide(lead, v, "pay-ca").Allowed && !access.Decide(lead, v, "tls").Allowed
 		})
 		for _, name := range row.Words {

@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 )
 
 // keyVerbRow describes what a command does to a version. The states come from the transition
@@ -27,25 +28,25 @@ type keyVerbRow struct {
 // verbRows lists the verbs in the order of a key's life.
 func verbRows() []keyVerbRow {
 	rows := []keyVerbRow{
-		{Verb: "create", State: lifecycle.PreActivation.String() + ", then " + lifecycle.Active.String(), InJWKS: "yes", MaySign: "once active", Fenced: "no", Reversible: "no: names are never reused", WhoMay: whoMay(access.KeyCreate)},
-		{Verb: "replace --emergency", State: lifecycle.PreActivation.String() + ", then immediately " + lifecycle.Active.String() + " (the new version); old versions are revoked", InJWKS: "the new version, immediately", MaySign: "as soon as one node has a key pair", Fenced: "yes, for the old versions", Reversible: "no", WhoMay: whoMay(access.KeyReplace)},
-		{Verb: "rotate", State: lifecycle.PreActivation.String() + " (the new version)", InJWKS: "yes, before it signs", MaySign: "not until it is activated", Fenced: "no", Reversible: "yes: rotation rollback, before it is activated", WhoMay: whoMay(access.KeyRotate)},
+		{Verb: "create", State: lifecycle.PreActivation.String() + ", then " + lifecycle.Active.String(), InJWKS: "yes", MaySign: "once active", Fenced: "no", Reversible: "no: names are never reused", WhoMay: whoMay(permission.KeyCreate)},
+		{Verb: "replace --emergency", State: lifecycle.PreActivation.String() + ", then immediately " + lifecycle.Active.String() + " (the new version); old versions are revoked", InJWKS: "the new version, immediately", MaySign: "as soon as one node has a key pair", Fenced: "yes, for the old versions", Reversible: "no", WhoMay: whoMay(permission.KeyReplace)},
+		{Verb: "rotate", State: lifecycle.PreActivation.String() + " (the new version)", InJWKS: "yes, before it signs", MaySign: "not until it is activated", Fenced: "no", Reversible: "yes: rotation rollback, before it is activated", WhoMay: whoMay(permission.KeyRotate)},
 	}
 	for _, r := range []struct {
 		name       string
 		verb       lifecycle.Verb
 		jwks       string
 		reversible string
-		access     access.Verb
+		access     permission.Verb
 	}{
-		{"activate", lifecycle.Activate, "yes; the old version stays", "no: rotate again", access.KeyActivate},
-		{"suspend", lifecycle.Suspend, "yes", "yes: resume", access.KeySuspend},
-		{"resume", lifecycle.Resume, "as before", "yes: suspend", access.KeyResume},
-		{"deactivate", lifecycle.Deactivate, "until the verify window ends", "no: rotate", access.KeyDeactivate},
-		{"revoke, not for a compromise", lifecycle.Retire, "until the verify window ends; no with --distrust", "no: rotate", access.KeyRevoke},
-		{"revoke for a compromise", lifecycle.Compromise, "no, immediately", "no, never", access.KeyRevoke},
-		{"revoke certificateHold", lifecycle.Suspend, "yes", "yes: resume", access.KeyRevoke},
-		{"destroy", lifecycle.Destroy, "no", "with --cancel until it begins", access.KeyDestroy},
+		{"activate", lifecycle.Activate, "yes; the old version stays", "no: rotate again", permission.KeyActivate},
+		{"suspend", lifecycle.Suspend, "yes", "yes: resume", permission.KeySuspend},
+		{"resume", lifecycle.Resume, "as before", "yes: suspend", permission.KeyResume},
+		{"deactivate", lifecycle.Deactivate, "until the verify window ends", "no: rotate", permission.KeyDeactivate},
+		{"revoke, not for a compromise", lifecycle.Retire, "until the verify window ends; no with --distrust", "no: rotate", permission.KeyRevoke},
+		{"revoke for a compromise", lifecycle.Compromise, "no, immediately", "no, never", permission.KeyRevoke},
+		{"revoke certificateHold", lifecycle.Suspend, "yes", "yes: resume", permission.KeyRevoke},
+		{"destroy", lifecycle.Destroy, "no", "with --cancel until it begins", permission.KeyDestroy},
 	} {
 		from, to := reach(r.verb)
 		rows = append(rows, keyVerbRow{Verb: r.name, From: from, State: strings.Join(to, " or "), InJWKS: r.jwks, MaySign: maySign(to), Fenced: fenced(r.verb, from, to), Reversible: r.reversible, WhoMay: whoMay(r.access)})
@@ -97,7 +98,7 @@ func maySign(states []string) string {
 
 // whoMay returns the roles that may use a verb. It asks the access rules about a principal of
 // each role.
-func whoMay(verb access.Verb) []string {
+func whoMay(verb permission.Verb) []string {
 	var out []string
 	for _, r := range lifecycle.Roles {
 		p := &lifecycle.Principal{Grants: []lifecycle.Grant{{Role: r, Keys: "*"}}}
