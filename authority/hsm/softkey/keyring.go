@@ -203,7 +203,7 @@ func openKeyring(cfg hsm.Config) (*keyring, error) {
 	}
 	ring := &keyring{kind: kind, secret: secret, keys: make(map[derivation]encryptionKey)}
 	if kind == fromPassphrase {
-		ring.readAgain(path)
+		ring.readAgain()
 	}
 	return ring, nil
 }
@@ -211,9 +211,9 @@ func openKeyring(cfg hsm.Config) (*keyring, error) {
 // readAgain adds other possible contents of a passphrase file. Earlier versions read a
 // byte-order mark as a part of the passphrase and encrypted keys with it. These keys open
 // whether the file still has the mark or not.
-func (k *keyring) readAgain(path string) {
-	text, err := userinput.Text(path, k.secret)
-	if err != nil {
+func (k *keyring) readAgain() {
+	text, isText := passphraseText(k.secret)
+	if !isText {
 		return // any bytes can be a passphrase
 	}
 	clean := strings.TrimRight(text, "\r\n")
