@@ -141,7 +141,7 @@ func TestClientModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	linked := slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
-	want := []string{"filippo.io/mldsa", modulePath, "github.com/fxamacker/cbor/v2", "github.com/go-jose/go-jose/v4", "github.com/go-json-experiment/json", "github.com/google/uuid", "github.com/x448/float16", "golang.org/x/crypto", "golang.org/x/mod"}
+	want := []string{"filippo.io/mldsa", modulePath, "github.com/fxamacker/cbor/v2", "github.com/go-jose/go-jose/v4", "github.com/go-json-experiment/json", "github.com/google/uuid", "github.com/x448/float16", "golang.org/x/crypto", "golang.org/x/mod", "golang.org/x/text"}
 	if !slices.Equal(linked, want) {
 		t.Errorf("the client links %q, and not %q", linked, want)
 	}

@@ -39,7 +39,7 @@ func Blocks(name string, b []byte) ([]Block, error) {
 	if len(b) > 0 && b[0] == derSequence && (bytes.IndexByte(b, 0) >= 0 || !utf8.Valid(b)) {
 		return nil, &Error{Name: name, Cause: "is DER that is cut off or damaged", Remedy: "copy the file anew"}
 	}
-	b, err := unmarked(name, b) // text around the blocks may be in any encoding
+	b, err := looseText(name, b)
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,6 @@ func savings(s string) map[string][]byte {
 		"a blank in front":     []byte(" " + s),
 		"indented":             []byte("  " + strings.ReplaceAll(s, "\n", "\n  ")),
 		"CRLF":                 []byte(strings.ReplaceAll(s, "\n", "\r\n")),
-		"CR alone":             []byte(strings.ReplaceAll(s, "\n", "\r")),
 		"no last line end":     []byte(strings.TrimSpace(s)),
 		"text above":           []byte("Certificate:\n    Data: M\xfcller\nsubject=CN = web\n\n" + s),
 		"UTF-16":               inUTF16(binary.LittleEndian, s, true),

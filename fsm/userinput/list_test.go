@@ -11,7 +11,6 @@ func TestList(t *testing.T) {
 	for name, file := range map[string]string{
 		"a value on a line":        "\naa bb\ncc\n",
 		"comments and line ends":   "# all of web, \"old\"\r\naa bb # first\r\ncc\r\n",
-		"CR alone":                 "# web\raa bb\rcc\r",
 		"quotes":                   "\n\"aa bb\"\n'cc'\n",
 		"a column":                 "serial,names\naa bb,\"a.test, b.test\"\ncc,\n",
 		"another column":           "names;Serial Number;status\na.test;aa bb;good\nb.test;cc;good\n",

@@ -19,7 +19,7 @@ func Normalize(name string, b []byte) ([]byte, error) {
 	if isBinary(b) {
 		return b, nil
 	}
-	b, err := unmarked(name, b)
+	b, err := looseText(name, b)
 	if err != nil {
 		return nil, err
 	}
@@ -33,13 +33,11 @@ func Normalize(name string, b []byte) ([]byte, error) {
 }
 
 func isBinary(b []byte) bool {
-	for _, mark := range [][]byte{markUTF8, markUTF16LE, markUTF16BE, markUTF32BE} {
-		if bytes.HasPrefix(b, mark) {
-			return false
-		}
+	if _, hasMark := decodeMark(b); hasMark {
+		return false
 	}
 	if bytes.IndexByte(b, 0) >= 0 {
-		return !looksUTF16(b)
+		return true
 	}
 	// Every DER structure that Chancery reads has an INTEGER or an OBJECT IDENTIFIER.
 	return len(b) > 0 && b[0] == derSequence && (!utf8.Valid(b) || bytes.ContainsAny(b, "\x02\x06"))

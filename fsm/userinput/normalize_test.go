@@ -21,7 +21,7 @@ func TestNormalize(t *testing.T) {
 			t.Errorf("Normalize(%q) = %q, %v, want %q", in, got, err, want)
 		}
 	}
-	for in, want := range map[string]string{"": "f is empty", "\ufeff \r\n": "f is empty", "\xff\xfe": "f is empty", "a\x00b\x00": "UTF-16 without"} {
+	for in, want := range map[string]string{"": "f is empty", "\ufeff \r\n": "f is empty", "\xff\xfe": "f is empty", "\xff\xfea\x00b": "is not UTF-8", "\xff\xfe\x00\x00a\x00\x00\x00": "is not UTF-8"} {
 		if _, err := userinput.Normalize("f", []byte(in)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Normalize(%q) error = %v, want %q", in, err, want)
 		}

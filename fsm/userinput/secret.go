@@ -13,11 +13,8 @@ func Secret(name string, b []byte) (string, error) {
 	doubt := func(cause, remedy string) (string, error) {
 		return "", &Error{Name: name, Cause: cause, Remedy: remedy}
 	}
-	switch {
-	case bytes.HasPrefix(b, markUTF16LE), bytes.HasPrefix(b, markUTF16BE), bytes.IndexByte(b, 0) >= 0 && looksUTF16(b):
-		return doubt("is UTF-16", saveAsUTF8)
-	case bytes.HasPrefix(b, markUTF8):
-		return doubt("begins with a byte-order mark", "save it as UTF-8 without one")
+	if _, hasMark := decodeMark(b); hasMark || bytes.IndexByte(b, 0) >= 0 {
+		return doubt("is UTF-16 or binary, or begins with a byte-order mark", "save it as UTF-8 without a mark")
 	}
 	s := strings.TrimRight(string(b), "\r\n")
 	switch {

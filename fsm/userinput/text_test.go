@@ -63,23 +63,35 @@ func TestTextRefuses(t *testing.T) {
 		name string
 		b    []byte
 		line int
-		want string
 	}{
-		{"code page 1252", []byte("a\nb\nGr\xfc\xdfe\n"), 3, "line 3 of f is not UTF-8 (byte 0xFC): save it as UTF-8"},
-		{"UTF-16 without a mark", inUTF16(binary.LittleEndian, "hello", false), 0, "f is UTF-16 without a byte-order mark: save it as UTF-8"},
-		{"UTF-16 big-endian without a mark", inUTF16(binary.BigEndian, "hello", false), 0, "is UTF-16"},
-		{"UTF-16 cut off", inUTF16(binary.LittleEndian, "hello", true)[:7], 0, "cut off"},
-		{"UTF-16 with half a pair", append(inUTF16(binary.LittleEndian, "a\n", true), 0, 0xd8), 2, "damaged UTF-16"},
-		{"UTF-32", []byte{0xff, 0xfe, 0, 0, 'a', 0, 0, 0}, 0, "is UTF-32"},
-		{"binary", []byte("ab\ncd\x00e"), 2, "zero byte"},
-		{"a spreadsheet", []byte("PK\x03\x04..."), 0, "export the sheet as CSV"},
-		{"gzip", []byte{0x1f, 0x8b, 8}, 0, "compressed"},
+		{"code page 1252", []byte("a\nb\nGr\xfc\xdfe\n"), 3},
+		{"code page 1252 after a mark", []byte("\ufeffGr\xfc\xdfe\n"), 1},
+		{"U+FFFD", []byte("a\nGr\ufffde\n"), 2},
+		{"UTF-16 without a mark", inUTF16(binary.LittleEndian, "hello", false), 1},
+		{"UTF-16 big-endian without a mark", inUTF16(binary.BigEndian, "hello", false), 1},
+		{"UTF-16 cut off", inUTF16(binary.LittleEndian, "hello", true)[:7], 1},
+		{"UTF-16 with half a pair", append(inUTF16(binary.LittleEndian, "a\n", true), 0, 0xd8), 2},
+		{"UTF-32", []byte{0xff, 0xfe, 0, 0, 'a', 0, 0, 0}, 1},
+		{"UTF-32 big-endian", []byte{0, 0, 0xfe, 0xff, 0, 0, 0, 'a'}, 1},
+		{"binary", []byte("ab\ncd\x00e"), 2},
+		{"a spreadsheet", []byte("PK\x03\x04\x14\x00"), 1},
+		{"gzip", []byte{0x1f, 0x8b, 8}, 1},
 	} {
 		_, err := Text("f", c.b)
-		refused(t, c.name, err, c.line, c.want)
+		refused(t, c.name, err, c.line, "f is not UTF-8 text, or has a damaged character: save it as UTF-8")
 	}
 }
 
+func TestCRLineEndingsAreRefused(t *testing.T) {
+	for _, file := range []string{"# web\raa\rbb\r", "aa # first\rbb\n", string(inUTF16(binary.LittleEndian, "aa\rbb", true))} {
+		_, err := List("f", []byte(file), "serial")
+		refused(t, file, err, 0, "f has CR line endings")
+		_, err = Blocks("f", []byte(file))
+		refused(t, file, err, 0, "f has CR line endings")
+		_, err = Normalize("f", []byte(file))
+		refused(t, file, err, 0, "f has CR line endings")
+	}
+}
 func TestSecret(t *testing.T) {
 	for _, file := range []string{"s3cret", "s3cret\n", "s3cret\r\n", "s3cret\n\n"} {
 		if got, err := Secret("pin", []byte(file)); err != nil || got != "s3cret" {
@@ -88,6 +100,11 @@ func TestSecret(t *testing.T) {
 	}
 	if got, err := Secret("pin", []byte("two words, \"one\" quoted")); err != nil || got != "two words, \"one\" quoted" {
 		t.Errorf("blanks and quotes inside of a passphrase: %q, %v", got, err)
+	}
+	for _, secret := range []string{"\xfcber", "s3\ufffdcret", "\xef\xbbs3cret"} {
+		if got, err := Secret("pin", []byte(secret+"\r\n")); err != nil || got != secret {
+			t.Errorf("%q: %q, %v", secret, got, err)
+		}
 	}
 	for _, c := range []struct{ file, want string }{
 		{"", "is empty"}, {" \n", "is empty"}, {"\ufeffs3cret", "byte-order mark"}, {"s3cret \n", "blank before or after"}, {"\u00a0s3cret", "blank before or after"},
@@ -103,7 +120,7 @@ func TestSecret(t *testing.T) {
 }
 
 func TestToken(t *testing.T) {
-	for _, file := range []string{"chy_a", " chy_a \r\n", "\ufeffchy_a\n", `"chy_a"`, string(inUTF16(binary.LittleEndian, "chy_a\r\n", true))} {
+	for _, file := range []string{"chy_a", " chy_a \r\n", "\ufeffchy_a\n", "chy_a\r", `"chy_a"`, string(inUTF16(binary.LittleEndian, "chy_a\r\n", true))} {
 		if got, err := Token("token", []byte(file)); err != nil || got != "chy_a" {
 			t.Errorf("%q: %q, %v", file, got, err)
 		}
