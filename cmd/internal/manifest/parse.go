@@ -14,6 +14,7 @@ import (
 	"github.com/BurntSushi/toml"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/chancery-project/chancery/cmd/internal/spelling"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -333,7 +334,7 @@ func (d *decoder) unknown(at path, name, what string, known []string) {
 	const maxSuggested = 64 // bytes; also bounds the cost of the search
 	suggestion := ""
 	if len(name) <= maxSuggested && d.count < maxProblems {
-		suggestion = userinput.Nearest(strings.ToLower(name), known)
+		suggestion = spelling.Nearest(strings.ToLower(name), known)
 	}
 	if slices.Contains(known, aliases[name]) {
 		suggestion = aliases[name]

@@ -1,10 +1,10 @@
 package cmdutil
 
-import "github.com/chancery-project/chancery/fsm/userinput"
+import "github.com/chancery-project/chancery/cmd/internal/spelling"
 
 // DidYouMean suggests a known word that is similar, or nothing.
 func DidYouMean(word string, known []string) string {
-	if best := userinput.Nearest(word, known); best != "" {
+	if best := spelling.Nearest(word, known); best != "" {
 		return ": did you mean " + best + "?"
 	}
 	return ""

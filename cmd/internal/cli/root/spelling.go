@@ -3,6 +3,10 @@ package root
 import (
 	"slices"
 	"strings"
+
+	"github.com/xrash/smetrics"
+
+	"github.com/chancery-project/chancery/cmd/internal/spelling"
 )
 
 // A likeness ranks how closely a typed word matches a known one.
@@ -48,20 +52,10 @@ func isMisspelling(typed, known string) bool {
 	if strings.HasPrefix(known, typed) {
 		return true
 	}
-	a, b := typed, known
-	for a != "" && b != "" && a[0] == b[0] {
-		a, b = a[1:], b[1:]
-	}
-	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
-		a, b = a[:len(a)-1], b[:len(b)-1]
-	}
-	switch {
-	case len(a) == 1 && len(b) == 1:
+	if replaced, err := smetrics.Hamming(typed, known); err == nil && replaced == 1 {
 		return len(known) > 4 // in a short word, another letter usually gives another word
-	case len(a) == 2 && len(b) == 2:
-		return a[0] == b[1] && a[1] == b[0]
 	}
-	return len(a)+len(b) == 1
+	return spelling.Distance(typed, known) == 1
 }
 
 // splitWords splits "list-peers" and "pki/issue" into lowercase words.
