@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/chancery-project/chancery/authority/background"
 )
 
 // catalog caches a few facts about each sealed file of an open journal. A nil catalog is empty
@@ -138,5 +140,6 @@ func (j *Journal) checkSealed(ctx context.Context, s, next segment, pause time.D
 	if err := j.catalog.admit(s, f, true); err != nil {
 		return err
 	}
-	return sleep(ctx, pause)
+	background.Sleep(ctx, pause)
+	return ctx.Err()
 }

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/chancery-project/chancery/authority/background"
 )
 
 // SealOptions configure Journal.Seal.
@@ -79,7 +81,10 @@ func (j *Journal) sealSegment(ctx context.Context, s segment, later []segment, o
 	}
 
 	path := filepath.Join(j.dir, s.name+sealedSuffix)
-	pause := func() error { return sleep(ctx, o.Pause) }
+	pause := func() error {
+		background.Sleep(ctx, o.Pause)
+		return ctx.Err()
+	}
 	if err = j.writeSealed(path+partialSuffix, plain, sealedAt, pause); err == nil {
 		err = j.publishSealed(path, plain.name, pause)
 	}
@@ -236,14 +241,4 @@ func summaryFrame(compressed []byte, crc uint32) []byte {
 	out := append(appendSkippable(nil, int64(len(compressed))), compressed...)
 	out = binary.LittleEndian.AppendUint32(out, uint32(len(compressed)))
 	return binary.LittleEndian.AppendUint32(out, crc32.Update(crc, castagnoli, out))
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
-		}
-	}
-	return ctx.Err()
 }

@@ -1,10 +1,17 @@
-// Package background has what the loops in the background of a node share.
+// Package background has what the loops in the background of a node or an agent share.
 package background
 
 import (
 	"context"
 	"time"
 )
+
+// Sleep returns when d has passed or when ctx ends.
+func Sleep(ctx context.Context, d time.Duration) {
+	if d > 0 {
+		Wait(ctx, d)
+	}
+}
 
 // Wait returns when d has passed, when one of at most two channels wakes it, or when ctx ends.
 // It reports whether a channel woke it. A nil channel never does.

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/integration/internal/testcluster"
 	"github.com/chancery-project/chancery/integration/netlab"
@@ -311,10 +312,6 @@ func signOnce(ctx context.Context, k *client.Client, key string) error {
 }
 
 func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
+	background.Sleep(ctx, d)
+	return ctx.Err()
 }

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -46,7 +47,7 @@ func (c *jwksClient) prober(t *testing.T) *Prober {
 		c.downloads = append(c.downloads, time.Now())
 		return false, false
 	}})
-	p.sleep = sleep
+	p.sleep = background.Sleep
 	return p
 }
 
@@ -80,7 +81,7 @@ func TestPathsOfAServiceShareItsLimit(t *testing.T) {
 			config := service.prober(t).config
 			config.URL = url
 			p := newProber(t, config)
-			p.sleep = sleep
+			p.sleep = background.Sleep
 			probers = append(probers, p)
 			services = append(services, service)
 		}

@@ -27,6 +27,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -87,7 +88,7 @@ type Prober struct {
 // New validates the configuration. It does not connect.
 func New(ctx context.Context, c Config) (*Prober, error) {
 	c.Log = cmp.Or(c.Log, slog.Default())
-	p := &Prober{config: c, timeout: attemptTimeout, isLocal: isLoopback, sleep: sleep, rejectedKIDs: map[string]bool{},
+	p := &Prober{config: c, timeout: attemptTimeout, isLocal: isLoopback, sleep: background.Sleep, rejectedKIDs: map[string]bool{},
 		exposedKIDs: map[string]bool{}, refusals: map[string]refusal{}}
 	p.pacer = pacer{service: &downloadLog{probers: 1}, known: map[string]bool{}}
 	if (c.URL == "") == (strings.TrimSpace(c.Command) == "") {
@@ -245,13 +246,6 @@ func (p *Prober) dial(ctx context.Context) (conn net.Conn, done func(), err erro
 		cancel()
 		_ = conn.Close() // the response has been read
 	}, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // printable makes text from a service fit for wire.ProbeReport.

@@ -222,13 +222,3 @@ func parseShare(text string) (float64, error) {
 	}
 	return 0, cmdutil.Usagef("--renew-at %q: write it like 2/3, 0.5 or 70%%, between 1%% and 95%%", text)
 }
-
-// pause waits for d or until the context ends.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
-}

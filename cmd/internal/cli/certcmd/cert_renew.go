@@ -15,6 +15,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
@@ -197,7 +198,7 @@ func newRenewalLoop(s *cmdutil.Session, file string) (*renewer, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &renewer{file: file, share: share, now: time.Now, sleep: pause, random: rand.Float64, newID: client.NewRequestID, log: slog.New(slog.NewTextHandler(s.ErrOut, nil))}
+	r := &renewer{file: file, share: share, now: time.Now, sleep: background.Sleep, random: rand.Float64, newID: client.NewRequestID, log: slog.New(slog.NewTextHandler(s.ErrOut, nil))}
 	r.loaded = func(ctx context.Context) error {
 		return cmdutil.RunHook(ctx, s.String("exec"), s.Duration("exec-timeout"), "CHANCERY_CERT_FILE="+out)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -203,9 +204,6 @@ func jitter(d time.Duration) time.Duration { return d - rand.N(d/8+1) }
 
 // sleepUntil reports whether ctx is still active.
 func sleepUntil(ctx context.Context, t time.Time) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Until(t)):
-	}
+	background.Sleep(ctx, time.Until(t))
 	return ctx.Err() == nil
 }
