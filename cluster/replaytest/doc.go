@@ -5,6 +5,9 @@
 // release ran, starting at entry 1. The expected digests and log roots are that release's own:
 // they come from the checkpoints in the log, and from the node's state file.
 //
+// The logs do not exercise every condition on the format. So a passing test does not show that
+// such a condition can be deleted.
+//
 // To add a log, exercise a cluster of the release, stop it cleanly, and run:
 //
 //	go test ./cluster/replaytest -run TestRecord -record DATA_DIR -name format10-SUBJECT
