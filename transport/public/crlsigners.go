@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/publish/crl"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -15,7 +16,11 @@ import (
 // crlSigners serves the CA certificates behind the file of lists. Like that file, it needs no
 // quorum.
 func (c *call) crlSigners() error {
-	v, name, now := c.Ledger.View(), lifecycle.KeyID(c.r.PathValue("name")), instant(c.Clock())
+	snapshot, err := c.Ledger.Read(c.r.Context(), ledger.Freshness{Level: ledger.Stale})
+	if err != nil {
+		return err
+	}
+	v, name, now := snapshot.View, lifecycle.KeyID(c.r.PathValue("name")), instant(c.Clock())
 	if v.Issuer(name) == nil {
 		return wire.Errorf(wire.NotFound, "there is no issuer %.63q", string(name))
 	}
