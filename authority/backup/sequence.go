@@ -14,9 +14,9 @@ import (
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
-// AdvanceSequences returns the commands that follow BeginEpoch in every recovery, and applies them to the
+// FirstCommands returns the commands that follow BeginEpoch in every recovery, and applies them to the
 // trial. They move CRL numbers and KRL versions past those that were lost, and migrate an old state.
-func AdvanceSequences(t *state.Trial, head command.Header, now time.Time) ([]command.Body, error) {
+func FirstCommands(t *state.Trial, head command.Header, now time.Time) ([]command.Body, error) {
 	commands := []command.Body{&command.RecordLostVersions{At: lifecycle.Instant(now.UnixMilli())}}
 	if c := t.View().Cluster(); c.Format < command.MinServedFormat {
 		// With signed changes, only the entry directly after BeginEpoch may record the time. The formats

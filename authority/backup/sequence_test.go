@@ -29,7 +29,7 @@ func TestAdvanceSequencesFromOldBackup(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := AdvanceSequences(trial, command.Header{At: l.Clock().At(), Actor: "admin", Node: l.NodeID()}, l.Clock().Now().Add(age)); err != nil {
+		if _, err := FirstCommands(trial, command.Header{At: l.Clock().At(), Actor: "admin", Node: l.NodeID()}, l.Clock().Now().Add(age)); err != nil {
 			t.Fatal(err)
 		}
 		next := trial.View().Sequence(0)
@@ -65,7 +65,7 @@ func TestRecoveryMigratesOldState(t *testing.T) {
 			if o, err := trial.Do(&command.Command{Header: head, Body: begin}); err != nil || !o.OK() {
 				t.Fatalf("format %d, signed = %t: %+v, %v", format, signed, o, err)
 			}
-			if _, err := AdvanceSequences(trial, head, l.Clock().Now()); err != nil {
+			if _, err := FirstCommands(trial, head, l.Clock().Now()); err != nil {
 				t.Fatalf("format %d, signed = %t: %v", format, signed, err)
 			}
 			if c := trial.View().Cluster(); c.Format != max(format, command.MinServedFormat) || c.Recovery.WallTime == 0 {

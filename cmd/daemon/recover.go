@@ -139,7 +139,7 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	if err != nil {
 		return err
 	}
-	first, err := backup.AdvanceSequences(t, head, now)
+	first, err := backup.FirstCommands(t, head, now)
 	if err != nil {
 		return err
 	}

@@ -141,7 +141,7 @@ func (c *cluster) restore(rows state.Reader) {
 	first := c.log.Command(begin)
 	trial := must(state.NewTrial(v))
 	check(must(trial.Do(first)).Err())
-	sequences := must(backup.AdvanceSequences(trial, first.Header, c.clock.Now()))
+	sequences := must(backup.FirstCommands(trial, first.Header, c.clock.Now()))
 	plan := must(evidence.Plan(trial, first.Header))
 	lost := &command.RecordLostVersions{Versions: plan.Lost, Compromised: plan.Compromised, CRLs: plan.CRLs}
 	if len(plan.Lost)+len(plan.Compromised)+len(plan.CRLs) > 0 {

@@ -355,7 +355,7 @@ func (c *cluster) restore(rows state.Reader) {
 	first.Header.At = min(first.Header.At, v.Clock().Add(state.MaxClockStep))
 	trial := must(state.NewTrial(v))
 	check(must(trial.Do(first)).Err())
-	sequences := must(backup.AdvanceSequences(trial, first.Header, c.clock.Now()))
+	sequences := must(backup.FirstCommands(trial, first.Header, c.clock.Now()))
 	plan := must(evidence.Plan(trial, first.Header))
 	if len(plan.Lost)+len(plan.Compromised)+len(plan.CRLs) > 0 {
 		plan.Commands = append(plan.Commands, &command.RecordLostVersions{Versions: plan.Lost, Compromised: plan.Compromised, CRLs: plan.CRLs})
