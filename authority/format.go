@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -100,7 +100,7 @@ func (s *Service) NextFormatRaise(v *state.View) (FormatRaise, error) {
 // RaiseFormat raises the format at once, without waiting a day.
 func (s *Service) RaiseFormat(ctx context.Context, req Request) (Result, error) {
 	var warnings []string
-	r, err := s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req, permission.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c, known := v.Cluster(), FormatKnown(v)
 		if known > c.Format {
 			warnings = []string{raiseWarning}

@@ -30,7 +30,6 @@ type JoinSecret struct {
 	Secret    [16]byte
 	ExpiresAt lifecycle.Instant
 	Adopts    bool // the new node has the key store of the node that it replaces
-	Signs     bool // has no effect, because every proof is signed
 }
 
 // CreateJoinToken makes a token with which one node can join. The secret is returned only

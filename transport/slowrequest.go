@@ -211,7 +211,6 @@ func EnsureRequestID(ctx context.Context) string {
 }
 
 // headerWaited tells a node that forwarded a request how many milliseconds of it were not latency.
-// Released nodes neither send nor read it.
 const headerWaited = "Chancery-Waited-Ms"
 
 // ReportWait adds the excluded time of a forwarded request to the header of its response.

@@ -14,9 +14,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// ClusterEdit is permission.ClusterEdit.
-const ClusterEdit = permission.ClusterEdit
-
 // Decide returns whether the principal may do verb. See permission.Advise.
 func Decide(p *lifecycle.Principal, verb permission.Verb, key lifecycle.KeyID) permission.Decision {
 	return permission.Advise(p, verb, key)

@@ -39,22 +39,6 @@ func (d *Dir) SetAside() (string, error) {
 	return d.path(asidePrefix + old), d.Rebuilt() // no store is left that could be damaged
 }
 
-// Forsake only records the intent of SetAside, for a process that has open stores and must
-// end now. The next start is a new incarnation with an empty log.
-//
-// While the files of an earlier SetAside are still there, Forsake returns ErrSetAside. The server
-// does not call it, but honors the intent if an earlier release has recorded it.
-func (d *Dir) Forsake() error {
-	before, err := filepath.Glob(d.path(asidePrefix + "*"))
-	if err != nil {
-		return fmt.Errorf("look for what was set aside before: %w", err)
-	}
-	if len(before) > 0 {
-		return fmt.Errorf("%w: %s: move it away when it has been looked at", ErrSetAside, before[0])
-	}
-	return d.intend(d.Incarnation())
-}
-
 // intend records the intent. From then on the old incarnation never starts again.
 func (d *Dir) intend(old string) error { return d.write("setting-aside", []byte(old+"\n")) }
 

@@ -165,16 +165,15 @@ func TestSetAsideCrash(t *testing.T) {
 	}
 }
 
-// TestForsake: what is asked for happens at the next start, whatever happened to this
-// one, and a node does not ask twice by itself.
-func TestForsake(t *testing.T) {
+// TestIntentToSetAside: the next start carries out a recorded intent, once.
+func TestIntentToSetAside(t *testing.T) {
 	root := t.TempDir()
 	d := mustOpen(t, root, Options{BootID: boot("a")})
 	old := d.Incarnation()
 	if err := os.WriteFile(d.RaftLog(), []byte(old), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Forsake(); err != nil {
+	if err := d.intend(old); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(d.RaftLog()); err != nil || d.Incarnation() != old {
@@ -190,11 +189,8 @@ func TestForsake(t *testing.T) {
 		t.Errorf("evidence: %q, %v", got, err)
 	}
 	again := d.Incarnation()
-	if err := d.Forsake(); !errors.Is(err, ErrSetAside) || !strings.Contains(err.Error(), aside) {
-		t.Errorf("asked a second time: %v", err)
-	}
 	d.Abandon()
 	if d = mustOpen(t, root, Options{BootID: boot("a")}); d.Incarnation() != again {
-		t.Error("a refused request was carried out")
+		t.Error("the intent was carried out twice")
 	}
 }

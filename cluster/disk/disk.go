@@ -39,8 +39,6 @@ var (
 	// ErrDamaged is returned when a file of this package has content that the package never
 	// writes.
 	ErrDamaged = errors.New("data directory is damaged")
-	// ErrSetAside is returned by Forsake when the directory was already started over once.
-	ErrSetAside = errors.New("data was set aside before")
 	// ErrNoSpace is returned by CheckSpace.
 	ErrNoSpace = errors.New("too little free disk space")
 )

@@ -44,7 +44,7 @@ func invitation(v *state.View, req bootstrap.Request, now lifecycle.Instant) str
 	if t == nil || now > t.ExpiresAt || t.UsedBy != "" && req.Resume != t.ID {
 		return ""
 	}
-	return authority.NewJoinToken(v, authority.JoinSecret{ID: t.ID, ExpiresAt: t.ExpiresAt, Signs: true}).Encode()
+	return authority.NewJoinToken(v, authority.JoinSecret{ID: t.ID, ExpiresAt: t.ExpiresAt}).Encode()
 }
 
 // canonical returns an advertised address in the form that cluster.peers is compared with.

@@ -95,11 +95,6 @@ func (p *ProfileTerms) Format5Field() string {
 	return ""
 }
 
-// HasVendorExtension reports whether the profile lists an SSH extension of the form NAME@DOMAIN.
-func (p *ProfileTerms) HasVendorExtension() bool {
-	return slices.ContainsFunc(p.ExtendedUsage, func(e string) bool { return strings.Contains(e, "@") })
-}
-
 // Format6Field is Format5Field for format 6.
 func (p *ProfileTerms) Format6Field() string {
 	switch {

@@ -100,16 +100,6 @@ func ParseLogBase(t Table, key string, row []byte) (base LogBase, ok bool, err e
 	return base, err == nil, err
 }
 
-// ArchivedEvents returns how many events are archived, which is the number of the first event that
-// can be read without an archive file.
-func (v *View) ArchivedEvents() (n uint64, err error) {
-	err = v.history(func(h *history) error {
-		n = min(h.head.LogStart, v.Position().LogSize)
-		return nil
-	})
-	return n, err
-}
-
 // ArchivableEvents returns the range of events that can be archived at now. step is the end of the
 // part that one entry should archive.
 func (v *View) ArchivableEvents(now lifecycle.Instant) (start, step, end uint64, err error) {

@@ -26,7 +26,7 @@ func init() {
 }
 
 // classifySamples requires the holder's signature, because a false sample would block the real one
-// forever. It does not use tx.enforces, because released nodes send no signature.
+// forever. Entries from before format 8 have none.
 func classifySamples(x *tx, _ *command.RecordSamples) Class {
 	if x.Cluster().Format < command.Format8 {
 		return ClassFree

@@ -10,7 +10,7 @@ import (
 // checkContent checks the parts of a certificate that format 5 added.
 func (x *tx) checkContent(is *lifecycle.Issuer, it *command.IssueItem) Outcome {
 	name := it.Serial.String()
-	if o := x.CheckIssueFormat(it); !o.OK() {
+	if o := x.checkIssueFormat(it); !o.OK() {
 		return o
 	}
 	p := x.Profile(it.Profile)
@@ -24,8 +24,8 @@ func (x *tx) checkContent(is *lifecycle.Issuer, it *command.IssueItem) Outcome {
 	return Outcome{}
 }
 
-// CheckIssueFormat rejects a certificate whose record older nodes would not accept.
-func (r rows) CheckIssueFormat(it *command.IssueItem) Outcome {
+// checkIssueFormat rejects a certificate whose record needs a newer format than the cluster has.
+func (r rows) checkIssueFormat(it *command.IssueItem) Outcome {
 	if r.Cluster().Format >= command.Format5 {
 		return Outcome{}
 	}

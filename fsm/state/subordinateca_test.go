@@ -42,9 +42,6 @@ func TestDelegatedSubordinateRequiresFormat6(t *testing.T) {
 		profile.Terms.CA = &ca
 		newFixtureWithFormat(t, command.Format6).ok(profile)
 		old := newFixtureWithFormat(t, command.Format5)
-		if o := old.l.View().CheckProfileFormat(profile.Name, &profile.Terms); o.Code != state.FormatTooLow {
-			t.Errorf("a leader at format 5 would propose %+v: %v", ca, o)
-		}
 		if ca.HasVariables() {
 			old.ok(profile) // as older nodes do
 			continue

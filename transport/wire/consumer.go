@@ -345,9 +345,6 @@ type Confirmed struct {
 
 	// RevokedRoots are the reported roots that must be removed from the trust store, as KEY/VERSION.
 	RevokedRoots []string `json:"revoked_roots,omitempty"`
-
-	// ListsIgnored is always false, because every cluster records the KRL version and the CRLs.
-	ListsIgnored bool `json:"lists_ignored,omitempty"`
 }
 
 // EndReport declares that the service on one machine of an ephemeral consumer has stopped.

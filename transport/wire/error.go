@@ -44,10 +44,6 @@ func (e *Error) WithHint(format string, args ...any) *Error {
 	return e
 }
 
-// MayNeedNewerServer reports whether the server did not recognize the request's path or one of
-// its fields.
-func (e *Error) MayNeedNewerServer() bool { return e.Unrecognized }
-
 func (e *Error) Error() string {
 	if e.Message == "" {
 		return string(e.Code)
