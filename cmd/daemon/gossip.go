@@ -19,7 +19,9 @@ func (d *Daemon) hint(id lifecycle.NodeID) string {
 // addresses in the log. joinGossip tries again later, because a name may not resolve yet when
 // the machine starts.
 func (d *Daemon) startGossip() (err error) {
-	if d.gossip.Load() != nil { // since the migration
+	d.gossipStart.Lock()
+	defer d.gossipStart.Unlock()
+	if d.gossip.Load() != nil { // awaitMigration has started it
 		return nil
 	}
 	g, err := cluster.StartGossip(cluster.GossipConfig{ID: d.node.NodeID(), Cluster: d.files.member.ClusterID, Bind: d.config.Listen.Gossip,

@@ -5,7 +5,8 @@ import (
 	"net/http"
 
 	"github.com/chancery-project/chancery/authority/background"
-	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/transport"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // awaitMigration returns when the node's state has a format that this release serves. Until then,
@@ -17,25 +18,16 @@ func (d *Daemon) awaitMigration(ctx context.Context) error {
 	d.startPeerServer()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := d.startGossip(); err != nil {
-		d.log.Warn("gossip is off until the migration is complete", "err", err)
-	} else {
-		gossip := d.gossip.Load()
-		d.background(func() { d.keepJoining(ctx, gossip) })
-	}
+	// Gossip lets the leader find a node whose address has changed. It runs in the background,
+	// because each machine that is switched off delays it by seconds.
+	d.background(func() {
+		for ; ctx.Err() == nil; background.Wait(ctx, introduceEvery) {
+			d.joinGossip(ctx)
+		}
+	})
 	return d.config.awaitDependency(ctx, d.log, func() (string, error) {
 		return d.node.WhyMigrating(ctx), nil
 	}, d.node.Migrated())
-}
-
-// keepJoining contacts the other members until ctx ends, so that the leader finds a migrating node
-// whose address has changed. Each machine that is switched off delays an attempt by seconds.
-func (d *Daemon) keepJoining(ctx context.Context, gossip *cluster.Gossip) {
-	for ; ctx.Err() == nil; background.Wait(ctx, introduceEvery) {
-		if err := gossip.Join(d.node.View().Nodes()); err != nil {
-			d.log.Debug("join gossip", "err", err)
-		}
-	}
 }
 
 // serveJoinProtocol serves connections without a node's identity. A migrating node admits nobody, but
@@ -47,6 +39,6 @@ func (d *Daemon) serveJoinProtocol(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodGet && r.URL.Path == standingPath:
 		(&joinHandler{node: d.node, log: d.log}).serveRemovalStatus(w, r)
 	default:
-		http.Error(w, "this node is waiting for the migration of its cluster", http.StatusServiceUnavailable)
+		transport.WriteError(w, wire.Errorf(wire.NotLeader, "this node is waiting for the migration of its cluster"))
 	}
 }

@@ -141,7 +141,9 @@ func (d *Daemon) joinGossip(ctx context.Context) {
 			}
 			return
 		}
-		gossip = d.gossip.Load()
+		if gossip = d.gossip.Load(); gossip == nil { // stopped meanwhile
+			return
+		}
 	}
 	if err := gossip.Join(d.node.View().Nodes()); err != nil {
 		d.log.Debug("join gossip", "err", err)

@@ -108,6 +108,8 @@ type Daemon struct {
 	archiver         atomic.Pointer[archiver.Service]    // likewise
 	archive          *archive.Dir
 
+	gossipStart sync.Mutex // held while gossip starts, so that it starts only once
+
 	stopping       atomic.Bool
 	closeListeners context.CancelFunc
 	serving        sync.WaitGroup // the API and public listeners, until their last request ends

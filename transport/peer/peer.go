@@ -6,7 +6,7 @@
 // call has a Go type with limits, never the bytes of a log command. The package does not know
 // what the calls mean; cluster and authority define them.
 //
-// Concurrency: register all handlers before Serve. Calls may come from any goroutine.
+// Concurrency: one goroutine registers the handlers, also after Serve. Calls may come from any goroutine.
 package peer
 
 import (
