@@ -21,7 +21,7 @@ func TestVendorExtensionSyntax(t *testing.T) {
 func TestVendorExtensionValues(t *testing.T) {
 	terms := lifecycle.ProfileTerms{ExtendedUsage: []string{"permit-pty", "flag@corp.test", "team@corp.test=a=b", "id@corp.test=u-{requester}", "login@github.com={claim:actor}"}}
 	if err := checkSSHExtensions(terms.ExtendedUsage); err != nil {
-		t.Fatalf("the profile must be valid and have a vendor's extension: %v", err)
+		t.Fatalf("the profile must be valid: %v", err)
 	}
 	extensions := func(actor ...string) (map[string]string, error) {
 		o := SSHOrder{Profile: &Profile{Terms: terms}, Requester: Requester{Name: "ann", Claim: func(string) []string { return actor }}}

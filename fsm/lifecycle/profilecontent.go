@@ -39,11 +39,6 @@ func (c *SubordinateCA) Lists(p *Principal) bool {
 	return c != nil && p != nil && p.Team == "" && slices.Contains(c.Requesters, p.Name)
 }
 
-// HasVariables reports whether a name constraint depends on the requester. c may be nil.
-func (c *SubordinateCA) HasVariables() bool {
-	return c != nil && slices.ContainsFunc(slices.Concat(c.Names.PermittedDNS, c.Names.PermittedURIs), hasBrace)
-}
-
 // CriticalOptions restrict the use of an SSH user certificate.
 type CriticalOptions struct {
 	ForceCommand   string   `cbor:"1,keyasint,omitempty" json:"force_command,omitempty" toml:"force_command,omitempty"`

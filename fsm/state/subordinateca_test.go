@@ -1,7 +1,9 @@
 package state_test
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -42,7 +44,7 @@ func TestDelegatedSubordinateRequiresFormat6(t *testing.T) {
 		profile.Terms.CA = &ca
 		newFixtureWithFormat(t, command.Format6).ok(profile)
 		old := newFixtureWithFormat(t, command.Format5)
-		if ca.HasVariables() {
+		if strings.Contains(fmt.Sprint(ca.Names), "{requester}") {
 			old.ok(profile) // as older nodes do
 			continue
 		}
