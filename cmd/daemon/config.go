@@ -16,6 +16,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/idp"
+	"github.com/chancery-project/chancery/cmd/internal/spelling"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -277,7 +278,7 @@ func unknownKey(key string) error {
 	if slices.Contains(clusterWide, last) {
 		return fmt.Errorf("%q must agree on every node and is not set in a file: chancery cluster set %s=VALUE", key, last)
 	}
-	best := userinput.Nearest(key, keys(reflect.TypeFor[Config](), ""))
+	best := spelling.Nearest(key, keys(reflect.TypeFor[Config](), ""))
 	if best == "" {
 		return fmt.Errorf("unknown key %q", key)
 	}
