@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"sync"
@@ -70,7 +71,7 @@ type Journal struct {
 	// Only the committer uses spare and tail.
 	spare []*waiter // the queue of the previous commit, to use again
 	tail  tail
-	lock  *os.File
+	lock  io.Closer
 }
 
 // waiter is one call of Append, AppendBatch or AppendAsync in the queue.

@@ -10,6 +10,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -57,7 +58,7 @@ type Options struct {
 type Dir struct {
 	root string
 	opts Options
-	lock *os.File
+	lock io.Closer
 
 	mu          sync.Mutex // guards the fields below
 	marker      marker

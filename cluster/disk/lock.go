@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -12,7 +13,7 @@ import (
 
 // acquire takes the exclusive lock and writes the pid into the file. Only the lock counts: the file
 // and its content survive a crash.
-func acquire(path, root string) (*os.File, error) {
+func acquire(path, root string) (io.Closer, error) {
 	f, err := osfile.Lock(path)
 	if errors.Is(err, osfile.ErrLocked) {
 		holder := "another process"
@@ -26,11 +27,7 @@ func acquire(path, root string) (*os.File, error) {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	pid := []byte(strconv.Itoa(os.Getpid()) + "\n")
-	err = f.Truncate(0)
-	if err == nil {
-		_, err = f.WriteAt(pid, 0)
-	}
-	if err != nil {
+	if err := os.WriteFile(path, pid, 0o600); err != nil {
 		_ = f.Close() // err is the error to report
 		return nil, fmt.Errorf("write pid to lock file: %w", err)
 	}

@@ -3,30 +3,22 @@
 package osfile
 
 import (
-	"errors"
+	"io"
 	"os"
 
-	"golang.org/x/sys/unix"
+	"github.com/gofrs/flock"
 )
 
-// Lock locks a file for this process, and makes it if there is none. The kernel releases the lock
-// when the process ends. The error is ErrLocked if another process holds it.
-func Lock(path string) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+// Lock locks a file for this process, and creates it if necessary. The kernel releases the lock
+// when the result is closed or the process ends. The error is ErrLocked if another process holds it.
+func Lock(path string) (io.Closer, error) {
+	lock := flock.New(path, flock.SetFlag(os.O_RDWR|os.O_CREATE), flock.SetPermissions(0o600))
+	locked, err := lock.TryLock()
 	if err != nil {
 		return nil, err
 	}
-	for {
-		err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if !errors.Is(err, unix.EINTR) {
-			break
-		}
+	if !locked {
+		return nil, ErrLocked
 	}
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = ErrLocked
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+	return lock, nil
 }

@@ -17,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -41,7 +42,7 @@ func init() {
 type Store struct {
 	dir       string
 	clusterID string
-	lock      *os.File
+	lock      io.Closer
 
 	// transport serializes changes to transport keys. It is taken before files.
 	transport sync.Mutex

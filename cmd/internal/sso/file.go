@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -185,7 +186,7 @@ func (f File) update(ctx context.Context, change func(*Login) error) error {
 // lockRetry is short, because the lock is held for microseconds unless a refresh is under way.
 const lockRetry = 10 * time.Millisecond
 
-func (f File) lock(ctx context.Context) (*os.File, error) {
+func (f File) lock(ctx context.Context) (io.Closer, error) {
 	for {
 		lock, err := osfile.Lock(string(f) + ".lock")
 		if !errors.Is(err, osfile.ErrLocked) {

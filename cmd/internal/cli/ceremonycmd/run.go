@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -136,7 +137,7 @@ func runRun(s *cmdutil.Session) (err error) {
 
 // lockKit keeps a ceremony or a rekey from undoing a concurrent one, if it is called before the kit
 // is read. It returns the kit's path without symbolic links, which saveKit would replace.
-func lockKit(name string) (path string, lock *os.File, err error) {
+func lockKit(name string) (path string, lock io.Closer, err error) {
 	if path, err = filepath.EvalSymlinks(name); err != nil {
 		return "", nil, fmt.Errorf("open the kit: %w", err)
 	}
