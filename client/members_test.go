@@ -323,7 +323,7 @@ func TestBundleOfSoleSurvivor(t *testing.T) {
 					t.Fatal("one of three nodes has added a member")
 				}
 
-				comments := nodetrust.FormerComments([]*lifecycle.Node{
+				comments := "# saved by J\xfcrgen in Latin-1\n" + nodetrust.FormerComments([]*lifecycle.Node{
 					{CACert: nodes[0].ca.Raw, Status: lifecycle.Member, Voter: true},
 					{CACert: nodes[1].ca.Raw, Status: lifecycle.Quarantined},
 					{CACert: nodes[2].ca.Raw, Status: lifecycle.Removed},

@@ -59,11 +59,11 @@ func viewOfFile(certs []*x509.Certificate) *memberView {
 // withoutFormerVoters returns the view of a CA file, less the voters that the file's content marks as
 // former nodes. Their CAs still verify what those nodes have signed.
 func (v *memberView) withoutFormerVoters(file []byte) *memberView {
-	text, err := userinput.Text("the CA file", file)
-	if err != nil { // DER has no comments
+	text, err := userinput.Normalize("the CA file", file) // as for its certificates
+	if err != nil {
 		return v
 	}
-	next, comments := *v, nodetrust.Comments(text)
+	next, comments := *v, nodetrust.Comments(string(text))
 	next.voters = slices.DeleteFunc(slices.Clone(v.voters), func(ca *x509.Certificate) bool { return nodetrust.IsFormer(comments, ca.Raw) })
 	if len(next.voters) == 0 {
 		return v
