@@ -250,6 +250,9 @@ func TestPrivateKey(t *testing.T) {
 	if !HoldsPrivateKey([]byte(p.keyPEM[:100])) {
 		t.Error("a key that is cut off is none")
 	}
+	if !HoldsPrivateKey(inUTF16(binary.LittleEndian, "friendlyName: J\ufffdrgen\n"+p.keyPEM, true)) {
+		t.Error("a key in damaged UTF-16 is none")
+	}
 }
 
 func TestOthers(t *testing.T) {

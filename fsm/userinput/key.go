@@ -108,7 +108,8 @@ func unreadable(name string, b Block) error {
 func HoldsPrivateKey(b []byte) bool {
 	blocks, err := Blocks("", b)
 	if err != nil {
-		return strings.Contains(strings.ToUpper(string(b)), labelPrivate)
+		withoutNULs := strings.ReplaceAll(string(b), "\x00", "") // the label may be in UTF-16
+		return strings.Contains(strings.ToUpper(withoutNULs), labelPrivate)
 	}
 	return slices.ContainsFunc(blocks, Block.isPrivateKey)
 }

@@ -105,11 +105,12 @@ func (s *Session) ProtectKeys(outs ...string) error {
 	return nil
 }
 
-// holdsKit recognizes a kit in every encoding and layout in which it opens.
+// holdsKit recognizes a kit in every encoding and layout in which it opens, and also a damaged one.
 func holdsKit(b []byte) bool {
 	if text, err := userinput.Normalize("", b); err == nil {
 		b = text
 	}
+	b = bytes.ReplaceAll(b, []byte{0}, nil) // UTF-16 that does not decode
 	return bytes.Contains(bytes.Join(bytes.Fields(b), []byte(" ")), []byte(armor.Header))
 }
 
