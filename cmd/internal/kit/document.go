@@ -127,9 +127,9 @@ func Unmarshal[D Document](name string, file []byte, d D) (Fingerprint, error) {
 	want := d.kind()
 	remedy := "use the file that chancery ceremony " + want.createdBy + " wrote"
 	var c container
-	text, err := userinput.Text(name, file)
+	text, err := userinput.Normalize(name, file)
 	// The parser's error could quote a key file that was passed by mistake.
-	if err != nil || json.Unmarshal([]byte(text), &c) != nil || c.Type != want.name {
+	if err != nil || json.Unmarshal(text, &c) != nil || c.Type != want.name {
 		return "", &userinput.Error{Name: name, Cause: "is not a complete " + want.name, Remedy: remedy}
 	}
 	if c.SHA256 == "" || c.SHA256 != fingerprintOf(c.Content) {

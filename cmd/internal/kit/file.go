@@ -46,7 +46,10 @@ type File struct {
 // it is printed, mailed or pasted. It also ignores a share without a valid label, so that the other
 // custodians can still open the kit. name is used in errors.
 func Parse(name string, data []byte) (*File, error) {
-	text, _ := userinput.Normalize(name, data) // nil, and so without blocks, if it is not text
+	text, err := userinput.Normalize(name, data)
+	if err != nil && !errors.Is(err, userinput.ErrEmpty) { // an empty file has no blocks
+		return nil, err
+	}
 	var (
 		blocks, bodies [][]byte
 		shared         sharing

@@ -206,6 +206,7 @@ func checkJSON(data []byte, want any) error {
 	if bytes.Equal(bytes.TrimSpace(encoded.Bytes()), data) {
 		return nil
 	}
+	data = bytes.ReplaceAll(data, []byte("\ufffd"), []byte(`\ufffd`)) // an event may really contain it
 	var gotValue, wantValue any
 	if err := errors.Join(userinput.JSON("it", data, &gotValue), json.Unmarshal(encoded.Bytes(), &wantValue)); err != nil {
 		return err
