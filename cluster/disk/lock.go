@@ -27,7 +27,8 @@ func acquire(path, root string) (io.Closer, error) {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	pid := []byte(strconv.Itoa(os.Getpid()) + "\n")
-	if err := os.WriteFile(path, pid, 0o600); err != nil {
+	// Where locks are mandatory, as on SMB, the lock itself denies this write.
+	if err := os.WriteFile(path, pid, 0o600); err != nil && !errors.Is(err, os.ErrPermission) {
 		_ = f.Close() // err is the error to report
 		return nil, fmt.Errorf("write pid to lock file: %w", err)
 	}
