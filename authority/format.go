@@ -12,7 +12,7 @@ import (
 )
 
 // upgradeWait is the time between the last upgrade of a node and the next format. After the
-// format has risen, no node can return to the older program.
+// format has risen, no node can be downgraded.
 const upgradeWait = lifecycle.Day
 
 // leavesPerLook bounds how much of the log one pass reads, because LeaderTasks has other

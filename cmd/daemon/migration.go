@@ -16,12 +16,15 @@ func (d *Daemon) awaitMigration(ctx context.Context) error {
 		return nil
 	}
 	d.startPeerServer()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	// Gossip lets the leader find a node whose address has changed. It runs in the background,
+	// Gossip lets the leader find a node whose address has changed. Joining runs in the background,
 	// because each machine that is switched off delays it by seconds.
+	if err := d.startGossip(); err != nil {
+		d.log.Warn("gossip is off, and will be retried: until then, a changed address can block the migration", "err", err)
+	}
+	waiting, done := context.WithCancel(ctx)
+	defer done()
 	d.background(func() {
-		for ; ctx.Err() == nil; background.Wait(ctx, introduceEvery) {
+		for ; waiting.Err() == nil; background.Wait(waiting, introduceEvery) {
 			d.joinGossip(ctx)
 		}
 	})
