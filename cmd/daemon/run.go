@@ -358,6 +358,7 @@ func (d *Daemon) stop(clean bool) error {
 		}
 	}
 	d.running.Wait()
+	note(d.stopGossip()) // a background task may have started it since the first call
 	if d.journal != nil {
 		if _, err := d.journal.Append(context.Background(), audit.Record{Kind: audit.Stop}); err != nil {
 			note(err)
