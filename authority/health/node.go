@@ -186,6 +186,9 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 			since = " since " + h.HeardAt.UTC().Format("2006-01-02T15:04:05Z")
 		}
 		hint := "start it, on " + n.Name + ": systemctl start chancery"
+		if n.MaxFormat < p.View.Cluster().Format { // it was down during a migration, and would stop again
+			hint = "upgrade and " + hint
+		}
 		if p.Leader != "" { // otherwise nobody can remove it
 			hint += "; " + lostNodeHint(n.Name)
 		}

@@ -84,6 +84,11 @@ var ruleCases = []ruleCase{
 	{"node_sealed", warns(cluster, "node2", "signs nothing: sealed"), sealNode2},
 	{"node_sealed", nil, func(w *world) { sealNode2(w); w.do(&command.LiftSeal{Node: w.nodes[1], ID: sealID}) }},
 	{"node_unreachable", warns(cluster, "node2", "was not heard since n1 started"), func(w *world) { w.down = []int{1} }},
+	{"node_unreachable", warns(cluster, "node2", "upgrade and start it"), func(w *world) {
+		addrs := lifecycle.Addrs{API: "127.0.0.1:1", Public: "127.0.0.1:2", Node: "127.0.0.1:3"}
+		w.do(&command.UpdateNode{ID: w.nodes[1], Addrs: addrs, MaxFormat: command.Format8})
+		w.down = []int{1}
+	}},
 	{"node_unreachable", warns(cluster, "node2", "does not answer since 1970-01-01T00:00:01Z"), func(w *world) {
 		w.node2.State, w.node2.HeardAt = "unreachable", time.Unix(1, 0)
 	}},
