@@ -60,6 +60,9 @@ type RecoveryPlan struct {
 	SignedChanges bool `json:"signed_changes_required"`  // in the recovered state
 	ApprovalRules bool `json:"approval_rules,omitempty"` // some exist, so proposals may have been lost
 
+	// MigratesFrom is the state format of the data, if the recovery migrates it.
+	MigratesFrom uint64 `json:"migrates_from_format,omitempty"`
+
 	// MayBeRunning lists the nodes of Gone that neither accept nor refuse a connection.
 	MayBeRunning []string `json:"may_be_running,omitempty"`
 
@@ -142,6 +145,9 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	first, err := backup.FirstCommands(t, head, now)
 	if err != nil {
 		return err
+	}
+	if format := s.View.Cluster().Format; format < command.MinServedFormat {
+		plan.MigratesFrom = format
 	}
 	var withdraw []command.Body
 	err = sudo.AsCaller(func() (err error) { // for the CRLs in the evidence

@@ -188,6 +188,9 @@ func recoveryView(p daemon.RecoveryPlan, hasAdminKey bool) output.View {
 	v.AddField("cluster", fmt.Sprintf("%s, epoch %d begins", p.Cluster, p.Epoch))
 	v.AddField("continues", fmt.Sprintf("%s alone, from entry %d of %s", p.Node, p.Entry, p.EntryAt.Format(time.RFC3339)))
 	v.AddField("left out", strings.Join(p.Gone, ", "))
+	if p.MigratesFrom != 0 {
+		v.AddField("migrates", fmt.Sprintf("from state format %d: afterwards, no earlier release can run or join this cluster", p.MigratesFrom))
+	}
 	if p.Complete.IsZero() {
 		v.AddField("complete", "unknown")
 	} else {
