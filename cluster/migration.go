@@ -158,7 +158,7 @@ func (n *Node) WhyMigrating(ctx context.Context) string {
 		why += ", without voting (" + n.Probation() + ")"
 	}
 	if 2*len(missing) < len(voters) {
-		return why + ", which begins when an upgraded node leads. If a node of the previous release leads: chancery node transfer-leader"
+		return why + ", which begins when the upgraded voters have elected a leader. If this lasts, upgrade the remaining nodes"
 	}
 	return why + ", which begins when a majority of the voters runs this release. Not upgraded or not reachable: " + strings.Join(missing, ", ") +
 		". Upgrade and start them. To avoid downtime while they serve, or if they already have the new format, install the previous release on this node again"

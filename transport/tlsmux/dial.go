@@ -21,11 +21,15 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 func (m *Mux) Dial(ctx context.Context, address, proto string, want lifecycle.NodeID) (*Conn, error) {
 	c, err := dialWithFallback(ctx, m, address, want, func(ctx context.Context, target string) (*Conn, error) {
 		c, err := m.dialMember(ctx, target, proto, want)
-		// A server accepts only a client that offers a single name, so this takes a second handshake.
-		if previous, ok := previousNames[proto]; ok && isAlert(err) && !m.upgradedOnly.Load() {
-			return m.dialMember(ctx, target, previous, want)
+		previous, renamed := previousNames[proto]
+		switch {
+		case !renamed || !isAlert(err):
+			return c, err
+		case m.upgradedOnly.Load():
+			return nil, fmt.Errorf("the node may not be upgraded yet: %w", err)
 		}
-		return c, err
+		// A server accepts only a client that offers a single name, so this takes a second handshake.
+		return m.dialMember(ctx, target, previous, want)
 	})
 	if err == nil {
 		m.recordIP(c)
