@@ -287,7 +287,7 @@ func TestAlgorithms(t *testing.T) {
 		if s.KID != i.KID || s.Version != 1 || s.Node != f.ledger.NodeID() || s.Kind != lifecycle.InputMessage || s.Hash != alg.Hash() || s.Position.Index == 0 {
 			t.Errorf("signature = %+v", s.Signature)
 		}
-		d, err := f.verify(lifecycle.KeyID(name), "", hello, s.Bytes)
+		d, err := f.verify(name, "", hello, s.Bytes)
 		if err != nil || !d.Valid || !d.Trusted || d.KID != i.KID {
 			t.Errorf("verdict = %+v, %v", d, err)
 		}
