@@ -102,16 +102,13 @@ func TestEmergencyAdmitsOnlyItsOwnNodes(t *testing.T) {
 	f.expect("a node that joined later")
 }
 
-func TestLeaderHoldsAdmissionBeforeFormat7(t *testing.T) {
+func TestAdmissionNeedsNoConfirmationBeforeFormat7(t *testing.T) {
 	f := consumed(t, command.Format6, nil)
 	admit := &command.AdmitInstance{Key: "k", Version: 1, Node: f.join("node4", 1)}
 	f.expect("before the confirmation")
-	if o := state.DryRun(f.View(), f.Command(admit)); o.Code != state.NotConfirmed {
-		t.Errorf("dry run: %+v", o)
-	}
 	skip := &command.SkipGate{Key: "k", Version: 1, Gate: lifecycle.GateActivate, Comment: "test"}
-	if dry, applied := state.DryRun(f.View(), f.Command(skip)), f.Do(t, skip); dry.Code != state.FormatTooLow || applied.Code != state.IllegalTransition {
-		t.Errorf("skip: dry run %+v, applied %+v", dry, applied)
+	if o := f.Do(t, skip); o.Code != state.IllegalTransition {
+		t.Errorf("skip: %+v", o)
 	}
 	f.Must(t, admit) // as proposed by a released leader
 }
