@@ -162,8 +162,7 @@ func (m *Machine) admit(x *tx, cmd *command.Command) Outcome {
 	if c == nil && !isInit {
 		return refuse(NotInitialised, "", "the cluster has no genesis entry")
 	}
-	_, migrates := cmd.Body.(*command.Migrate) // the one new kind that is meant for older formats
-	if need := command.FormatOf(cmd.Body); c != nil && need > c.Format && !migrates {
+	if need := command.FormatOf(cmd.Body); c != nil && need > c.Format && !declared(cmd.Body).appliesInAnyFormat() {
 		return refuse(FormatTooLow, cmd.Body.Kind().String(), "needs format %d, the cluster is at %d: it rises by itself a day after the last node was upgraded", need, c.Format)
 	}
 	if cmd.Header.Person != "" && c != nil && c.Format < command.Format6 {
