@@ -37,7 +37,8 @@ func approvable() []Body {
 			c.Settings.TLSIssuer, c.Settings.TLSNames = "tls", []string{"pki.keys.example"}
 			c.Settings.VaultMounts = []string{"pki=corp", "transit=*"}
 			hash := strings.Repeat("0", 64)
-			c.Kit = &lifecycle.Kit{RecoveryKeySHA256: hash, BackupRecipient: "age1a", EscrowKeySHA256: hash, RootKeySHA256: hash}
+			c.Kit = &lifecycle.Kit{RecoveryKeySHA256: hash, BackupRecipient: "age1a", RootKeySHA256: hash,
+				EscrowKey: filled(1), EscrowKeySHA256: fmt.Sprintf("%x", sha256.Sum256(filled(1)))}
 			out = append(out, c)
 		case *AddPrincipal:
 			c.Compromised = []lifecycle.Source{"cert:0123456789abcdef", "ssh:SHA256:abc"}

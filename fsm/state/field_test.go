@@ -58,7 +58,8 @@ var fieldTable = []struct {
 	{command.RowRef{}, onlyNarrows, "Table Key Rev"},
 
 	// Apply refuses Init once the cluster exists.
-	{command.Init{}, derivedField, "ClusterID Name Node Admin Settings Format"},
+	{command.Init{}, derivedField, "ClusterID Name Node Admin Settings Format Kit"},
+	{lifecycle.Kit{}, derivedField, "RecoveryKeySHA256 BackupRecipient EscrowKeySHA256 RootKeySHA256 EscrowKey"},
 	{command.NodeRecord{}, derivedField, "ID Name Incarnation Addrs CACert MaxFormat Version Driver"},
 	{lifecycle.Addrs{}, derivedField, "Node API Public Gossip"},
 	{lifecycle.Settings{}, derivedField, "PublicURL CheckpointEvery MaxTokenTTL InsecureTrustAnchors BusinessReasonConfirm Lease RequestAge Approvals BreakGlass Webhooks PublicURLs ConsoleURL Backup Timing LeaderRegions RegionURLs AuditRetention CertificateRetention SignedChanges TLSIssuer TLSNames VaultMounts"},

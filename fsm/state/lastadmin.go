@@ -66,8 +66,9 @@ func (x *tx) checkAdminCanLogIn(before rows, body command.Body) Outcome {
 		old := before.IDP(now.Name)
 		return old != nil && old.Issuer == now.Issuer && old.Audience == now.Audience
 	}
-	had, name := x.bestAdminLogin(before, "", everyProvider)
-	if has, _ := x.bestAdminLogin(rows{x.freeze()}, "", sameProvider); has >= had {
+	offline := x.offlineAdmin()
+	had, name := x.bestAdminLogin(before, offline, everyProvider)
+	if has, _ := x.bestAdminLogin(rows{x.freeze()}, offline, sameProvider); has >= had {
 		return Outcome{}
 	}
 	return refuse(IllegalTransition, name, "this is the last admin of all keys who can log in, and the change could lock it out: "+

@@ -154,9 +154,10 @@ func (x *tx) blockLocksOutAdmins(principal, hash string) bool {
 		cluster.Recovery = nil
 		put(y, TableCluster, clusterKey, &cluster)
 	}
-	had, _ := x.bestAdminLogin(before, "", everyProvider)
-	has, _ := y.bestAdminLogin(rows{y.freeze()}, "", everyProvider)
-	canSign := !x.requiresSignatures() || slices.ContainsFunc(y.view().Principals(), y.isUsableSigningAdmin)
+	offline := x.offlineAdmin()
+	had, _ := x.bestAdminLogin(before, offline, everyProvider)
+	has, _ := y.bestAdminLogin(rows{y.freeze()}, offline, everyProvider)
+	canSign := !x.requiresSignatures() || y.hasSigningAdmin(offline)
 	return has < had || !canSign
 }
 

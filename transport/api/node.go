@@ -40,6 +40,9 @@ func init() {
 			settingsEffects(p, c.Settings)
 			if c.Kit != nil {
 				p.say("the kit with the backup recipient %s would be recorded as the cluster's", c.Kit.BackupRecipient)
+				if len(c.Kit.EscrowKey) > 0 {
+					p.say("the holder of the escrow key %s could open every key that is escrowed by default from then on", c.Kit.EscrowKeySHA256)
+				}
 			}
 			signedChangeEffects(p.say, p.v, c.Settings)
 		})).put())

@@ -38,7 +38,7 @@ const (
 	MaxSize = userinput.MaxKeyFile
 
 	// RecoveryAdminName is the principal that has the kit's recovery key.
-	RecoveryAdminName = "recovery"
+	RecoveryAdminName = lifecycle.RecoveryAdminName
 
 	kitFormat  = 1
 	escrowBits = 3072

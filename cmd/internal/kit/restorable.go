@@ -12,7 +12,7 @@ import (
 
 // Record returns what a cluster stores about the kit.
 func (p *Public) Record() (lifecycle.Kit, error) {
-	k := lifecycle.Kit{RecoveryKeySHA256: p.RecoveryKeySHA256(), BackupRecipient: p.BackupRecipient, EscrowKeySHA256: sha256Hex(p.EscrowKey)}
+	k := lifecycle.Kit{RecoveryKeySHA256: p.RecoveryKeySHA256(), BackupRecipient: p.BackupRecipient, EscrowKeySHA256: sha256Hex(p.EscrowKey), EscrowKey: p.EscrowKey}
 	if p.Root != nil {
 		root, err := userinput.ParseCertificate(p.Root)
 		if err != nil {

@@ -1,6 +1,7 @@
 package kit
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/chancery-project/chancery/transport/wire"
@@ -10,7 +11,7 @@ func TestCeremonyWarnsIfTheKitCannotRestore(t *testing.T) {
 	k := newKit()
 	c, public := newCluster(k), k.Public()
 	c.Restore = &wire.RestoreAccess{AdminKeys: []string{public.RecoveryKeySHA256()}, BackupRecipients: []string{public.BackupRecipient}}
-	if o := c.ceremony(t, k); len(o.plan.Warnings) > 0 || must(o.response.Kit.Record()) != must(public.Record()) {
+	if o := c.ceremony(t, k); len(o.plan.Warnings) > 0 || !reflect.DeepEqual(must(o.response.Kit.Record()), must(public.Record())) {
 		t.Errorf("warnings %q, kit %+v", o.plan.Warnings, o.response.Kit)
 	}
 	c.Restore, c.Keys[1].EscrowKeySHA256 = new(wire.RestoreAccess), "other"

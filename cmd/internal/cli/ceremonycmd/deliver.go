@@ -134,7 +134,12 @@ func (d *delivery) recordKit(rootRejected bool) error {
 	case rootRejected:
 		return errors.New("the CRL of its root was not delivered")
 	}
-	return custody.RecordKit(d.s, d.conn, public, func(recorded *lifecycle.Kit) error {
+	record, err := public.Record()
+	if err != nil {
+		return err
+	}
+	record.EscrowKey = nil // a response must not choose who can open new keys
+	return custody.RecordKit(d.s, d.conn, record, func(recorded *lifecycle.Kit) error {
 		return checkReplacement(recorded, public, d.needs.Restore)
 	})
 }

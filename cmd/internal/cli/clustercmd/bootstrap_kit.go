@@ -60,7 +60,11 @@ func (spec bootstrapSpec) recordKit(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return custody.RecordKit(s, conn, spec.Kit, func(*lifecycle.Kit) error { return nil })
+	record, err := spec.Kit.Record()
+	if err != nil {
+		return err
+	}
+	return custody.RecordKit(s, conn, record, func(*lifecycle.Kit) error { return nil })
 }
 
 // TLSNames returns the DNS names among TLSHosts.
