@@ -136,7 +136,7 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 		if err != nil {
 			return b, err
 		}
-		signedWith, req.Caller.Source = ", signed with "+key.Fingerprint(), state.SigningKeySource(fresh.Principal(req.Caller.Principal), key)
+		signedWith, req.Caller.Source = ", signed with "+key.Fingerprint(), fresh.SignerSource(fresh.Principal(req.Caller.Principal), req.Caller.Source, key)
 	}
 	b.setSource(fresh.View, req.Caller)
 	// A binding has the limits of a token. This command is never proposed, so it needs no signature.

@@ -25,6 +25,7 @@ func (s *Service) GrantPrincipal(ctx context.Context, req Request, r command.Pri
 		}
 		compose.Grant(now, &r)
 		warnings = append(warnings, teamWarnings(v, req.Caller, now)...)
+		warnings = append(warnings, tokenKeyWarnings(v, now)...)
 		return nil
 	})
 	result.Warnings = slices.Concat(result.Warnings, warnings, cannotSignWarning(s.View(), result.Change))

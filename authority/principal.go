@@ -36,7 +36,7 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 			}
 			ref = state.RefPrincipal(old)
 		}
-		warnings = append(warnings, teamWarnings(v, req.Caller, &r)...)
+		warnings = slices.Concat(warnings, teamWarnings(v, req.Caller, &r), tokenKeyWarnings(v, &r))
 		return &command.AddPrincipal{Principal: r, Replace: replace}, []command.RowRef{ref}, nil
 	})
 	result.Warnings = slices.Concat(result.Warnings, warnings, cannotSignWarning(s.View(), result.Change))
@@ -120,7 +120,13 @@ func (s *Service) makeToken(ctx context.Context, req Request, verb permission.Ve
 		if p := v.Principal(principal); p != nil && verb == permission.PrincipalTeam { // its roles must stay within the lead's
 			reads = append(reads, state.RefPrincipal(p))
 		}
-		return &command.AddToken{ID: id, Principal: principal, Hash: hash, Label: label, ExpiresAt: req.SignedTime(s.Now().Add(ttl))}, reads, nil
+		body := &command.AddToken{ID: id, Principal: principal, Hash: hash, Label: label, ExpiresAt: req.SignedTime(s.Now().Add(ttl))}
+		if verb == permission.TokenSelf { // a login or a console session
+			return body, reads, nil
+		}
+		var err error
+		body.SigningKey, err = newTokenKey(v, req, principal)
+		return body, reads, err
 	})
 	if err != nil || r.DryRun || r.Outcome.Replayed {
 		token = ""

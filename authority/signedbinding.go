@@ -27,7 +27,7 @@ func verifyBindingSignature(v *state.View, req Request, b *Binding) (sshsig.Key,
 		change.Base.Revision = secret.Newest.Generation
 	}
 	reject := func(why string) (sshsig.Key, error) {
-		return sshsig.Key{}, &SignatureNeeded{Why: why, Change: change, SSHKeys: caller.SSHKeys}
+		return sshsig.Key{}, &SignatureNeeded{Why: why, Change: change, SSHKeys: caller.SSHKeys, TokenKey: req.Caller.TokenKey(v)}
 	}
 	if req.Signature == nil {
 		return reject("an ACME binding requires the caller's signature, and the request has none")
@@ -37,7 +37,7 @@ func verifyBindingSignature(v *state.View, req Request, b *Binding) (sshsig.Key,
 	if err != nil {
 		return reject("the signature is for another binding, request, cluster or epoch, or the ACME secret was rotated after signing")
 	}
-	if !hasSigningKey(caller, key) {
+	if !hasSigningKey(caller, key) && key.String() != req.Caller.TokenKey(v) {
 		return reject("the binding is signed with " + key.Fingerprint() + ", which is not a key of " + caller.Name + " or was removed")
 	}
 	if err := checkKeyNotBlocked(v, caller, state.SigningKeySource(caller, key)); err != nil {

@@ -24,6 +24,8 @@ type SignatureNeeded struct {
 	Why     string
 	Change  *command.Change
 	SSHKeys []string // of the caller
+
+	TokenKey string // the public key of the caller's token; "" = none
 }
 
 func (e *SignatureNeeded) Error() string { return e.Why }
@@ -77,5 +79,5 @@ func attachSignature(v *state.View, req Request, verb permission.Verb, cmd *comm
 	if req.Signature == nil && !cluster.Settings.RequiresSignatures() && !o.OK() {
 		why = "the switch to signed_changes=required must be signed, to prove that it does not lock out every admin"
 	}
-	return &SignatureNeeded{Why: why, Change: change, SSHKeys: v.Principal(req.Caller.Principal).SSHKeys}
+	return &SignatureNeeded{Why: why, Change: change, SSHKeys: v.Principal(req.Caller.Principal).SSHKeys, TokenKey: req.Caller.TokenKey(v)}
 }

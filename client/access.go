@@ -36,9 +36,18 @@ func (c *Client) Tokens(ctx context.Context, opts ...Option) (wire.List[wire.Tok
 	return list[wire.Token](ctx, c, wire.PathTokens, opts)
 }
 
-// CreateToken makes a bearer token. Only this answer contains its secret.
+// CreateToken makes a bearer token. Only this answer contains its secret. For an admin or operator without
+// an SSH key, it also contains PrivateKey, which signs the token's changes.
 func (c *Client) CreateToken(ctx context.Context, t wire.CreateToken, opts ...Option) (*wire.CreatedToken, error) {
-	return send[wire.CreatedToken](ctx, c, http.MethodPost, wire.PathTokens, t, opts)
+	key, opts, err := withNewKey(opts)
+	if err != nil {
+		return nil, err
+	}
+	created, err := send[wire.CreatedToken](ctx, c, http.MethodPost, wire.PathTokens, t, opts)
+	if err == nil && created.Secret != "" && created.SigningKey == key.Public() {
+		created.PrivateKey = string(key)
+	}
+	return created, err
 }
 
 // RevokeToken revokes a token. id may be the whole token, of which only the ID is sent.

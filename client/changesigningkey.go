@@ -7,7 +7,8 @@ import (
 )
 
 // ChangeSigningKey returns the public key with which this client would sign a change, or an error if
-// it has none. sshKeys lists the caller's registered SSH keys, which it looks for in ssh-agent.
+// it has none. sshKeys lists the caller's registered SSH keys, which it looks for in ssh-agent, or the
+// public key of its token.
 func (c *Client) ChangeSigningKey(ctx context.Context, sshKeys []string) (ssh.PublicKey, error) {
 	key, release, err := c.changeKeyOrFallback(ctx, sshKeys)
 	if err != nil {

@@ -65,16 +65,17 @@ type Config struct {
 	Certificate       *tls.Certificate
 	CertFile, KeyFile string
 	// Token, or TokenFile, identify the caller by a bearer token. The file is
-	// read for each request.
+	// read for each request. If the token came with a signing key, that must be in
+	// TokenFile + ".key", or be returned by TokenSource or SignAs.
 	Token, TokenFile string
 	// TokenSource identifies the caller by a bearer token that changes, such as an ID token that
 	// must be refreshed. It takes precedence over Token and TokenFile.
 	TokenSource TokenSource
-	// SignAs returns the key that signs changes, and makes the client sign them even if the cluster
-	// does not require it. If it is nil, the client signs when that is required, with the key of
-	// its certificate or else with one of the caller's SSH keys in ssh-agent.
+	// SignAs returns the key that signs changes. If it is nil, the client signs with the key of its
+	// certificate or token, or else with one of the caller's SSH keys in ssh-agent. Without any of
+	// these, it sends the change unsigned, which only a cluster with signed_changes=optional accepts.
 	SignAs func() (ssh.Signer, error)
-	// FallbackKey is called if a change must be signed and the client has found no key for that. It
+	// FallbackKey is called if the client has found no other key to sign a change with. It
 	// may be nil, or return a nil key.
 	FallbackKey func() (ssh.Signer, error)
 	// Timeout limits one call with all its attempts, unless its context ends sooner. 0 = 30

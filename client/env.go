@@ -42,7 +42,7 @@ func FromEnv(changes ...func(*Config)) (*Client, error) {
 	if config.IsFile(selected) && !hasOtherCredential {
 		cfg.TokenSource = func(context.Context) (Bearer, error) {
 			file, err := config.ReadFile(selected)
-			return Bearer{Token: file.Token}, err
+			return Bearer{Token: file.Token, SigningKey: file.SigningKey}, err
 		}
 	}
 	return New(cfg)

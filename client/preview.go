@@ -62,6 +62,9 @@ func (c *Client) checkSigningKey(ctx context.Context, refusal *wire.Error) error
 	if err != nil {
 		return fmt.Errorf("check the signing key: %w", err)
 	}
+	if key.String() == refusal.Signing.TokenKey {
+		return nil
+	}
 	p, err := c.Principal(ctx, refusal.Signing.Actor)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -28,7 +29,7 @@ import (
 // maxSignatures limits how often one change is signed, because what it replaces can change meanwhile.
 const maxSignatures = 3
 
-// change carries out a call, and signs it if the leader requires that.
+// change carries out a call. It signs it if the client has a key, or if the leader requires that.
 func (c *Client) change(ctx context.Context, cl *call, out any) error {
 	if !cl.mutation {
 		return c.preview(ctx, cl, out)
@@ -36,7 +37,37 @@ func (c *Client) change(ctx context.Context, cl *call, out any) error {
 	if c.cfg.SignAs != nil {
 		cl.header.Set(wire.HeaderSignature, wire.SignatureOffer)
 	}
-	_, err := c.do(ctx, cl, out)
+	if cl.header.Get(wire.HeaderSignature) != "" || !c.mayHaveKey(ctx) {
+		_, err := c.signAndSend(ctx, cl, out)
+		return err
+	}
+	cl.header.Set(wire.HeaderSignature, wire.SignatureOffer)
+	unsignable, err := c.signAndSend(ctx, cl, out)
+	if !unsignable {
+		return err
+	}
+	// The caller has not asked for a signature, so a key that does not work must not stop a change that
+	// the cluster accepts without one. The request ID is the same, so at most one attempt takes effect.
+	cl.header.Del(wire.HeaderSignature)
+	if _, errUnsigned := c.do(ctx, cl, out); signatureRequest(errUnsigned) == nil {
+		return c.finishChange(cl, out, nil, errUnsigned)
+	}
+	return err
+}
+
+// mayHaveKey reports whether changeKeyOrFallback could find a key. It does not open ssh-agent or prompt.
+func (c *Client) mayHaveKey(ctx context.Context) bool {
+	if c.certificateKey != nil || c.cfg.FallbackKey != nil || os.Getenv("SSH_AUTH_SOCK") != "" {
+		return true
+	}
+	key, _ := c.token.signingKey(ctx) // tokenSigner reports the error if a signature is required
+	return key != ""
+}
+
+// signAndSend sends a change, and signs it if the leader asks for that. unsignable reports that it failed
+// because the client has no key that the cluster accepts.
+func (c *Client) signAndSend(ctx context.Context, cl *call, out any) (unsignable bool, err error) {
+	_, err = c.do(ctx, cl, out)
 	var signed *translate.Signable
 	for range maxSignatures {
 		refusal := signatureRequest(err)
@@ -48,10 +79,16 @@ func (c *Client) change(ctx context.Context, cl *call, out any) error {
 			break
 		}
 		if signed, err = c.signChange(ctx, cl, refusal); err != nil {
-			return err
+			return true, err
 		}
 		_, err = c.do(ctx, cl, out)
 	}
+	keyRejected := signatureRequest(err) != nil || wire.CodeOf(err) == wire.KeyCompromised
+	return signed != nil && keyRejected, c.finishChange(cl, out, signed, err)
+}
+
+// finishChange completes the response to a change that ended with err. signed is nil if it was unsigned.
+func (c *Client) finishChange(cl *call, out any, signed *translate.Signable, err error) error {
 	if err == nil && cl.method == http.MethodPut {
 		c.reads.Delete(cl.path)
 	}
@@ -90,7 +127,7 @@ func (c *Client) buildChange(cl *call, inputs *wire.SigningInputs) (*translate.S
 		return nil, err
 	}
 	signable, err := translate.Command(translate.Request{Path: cl.path, Body: body, RequestID: cl.requestID,
-		BreakGlass: cl.query.Get(wire.QueryBreak), Now: lifecycle.Instant(time.Now().UnixMilli())}, inputs)
+		BreakGlass: cl.query.Get(wire.QueryBreak), NewKey: cl.header.Get(wire.HeaderNewKey), Now: lifecycle.Instant(time.Now().UnixMilli())}, inputs)
 	if err != nil {
 		return nil, fmt.Errorf("sign the change: %w", err)
 	}
@@ -99,10 +136,9 @@ func (c *Client) buildChange(cl *call, inputs *wire.SigningInputs) (*translate.S
 
 // supportedKey is changeKey with errors that tell the caller how to get a key that can sign changes.
 func (c *Client) supportedKey(ctx context.Context, refusal *wire.Error) (key ssh.Signer, release func(), err error) {
-	key, release, err = c.changeKeyOrFallback(ctx, refusal.Signing.SSHKeys)
+	key, release, err = c.changeKeyOrFallback(ctx, registeredKeys(refusal.Signing))
 	if err != nil {
-		return nil, nil, wire.Errorf(wire.SignatureRequired, "%s: %v", refusal.Message, err).
-			WithHint("use a client certificate, or an SSH key of %s: add it to ssh-agent or pass --sign-as FILE", refusal.Signing.Actor)
+		return nil, nil, c.noKeyError(ctx, refusal, err)
 	}
 	if _, err := sshsig.ParseKey(key.PublicKey().Marshal()); err != nil {
 		release()
@@ -110,6 +146,34 @@ func (c *Client) supportedKey(ctx context.Context, refusal *wire.Error) (key ssh
 			WithHint("pass another key to --sign-as; to create one, run ssh-keygen -t ed25519 -f FILE, then have an admin run chancery principal grant %s --ssh-key FILE.pub", refusal.Signing.Actor)
 	}
 	return key, release, nil
+}
+
+// registeredKeys returns the caller's SSH keys, or the key of its token. No caller has both.
+func registeredKeys(in *wire.SigningInputs) []string {
+	if in.TokenKey != "" {
+		return []string{in.TokenKey}
+	}
+	return in.SSHKeys
+}
+
+// noKeyError tells the caller how to get a key. cause is the error of changeKeyOrFallback.
+func (c *Client) noKeyError(ctx context.Context, refusal *wire.Error, cause error) error {
+	in := refusal.Signing
+	hint := fmt.Sprintf("use a client certificate, or an SSH key of %s: add it to ssh-agent or pass --sign-as FILE", in.Actor)
+	newToken := fmt.Sprintf("have an admin run chancery token create %s --out FILE, which also writes the signing key FILE.key", in.Actor)
+	bearer, _ := c.token.bearer(ctx) // it has just authenticated the request, and only selects the hint
+	switch {
+	case in.TokenKey != "" && c.cfg.SignAs == nil:
+		if _, err := c.tokenSigner(ctx, registeredKeys(in)); err != nil {
+			cause = err
+		}
+		hint = "copy the .key file that came with the token, or pass it to --sign-as; if it is lost, " + newToken
+	case len(in.SSHKeys) == 0 && strings.HasPrefix(bearer.Token, wire.TokenPrefix):
+		hint = newToken
+	case len(in.SSHKeys) == 0:
+		hint += fmt.Sprintf("; to register one, have an admin run chancery principal grant %s --ssh-key FILE.pub", in.Actor)
+	}
+	return wire.Errorf(wire.SignatureRequired, "%s: %v", refusal.Message, cause).WithHint("%s", hint)
 }
 
 func attach(cl *call, s *translate.Signable, sign func(statement []byte) ([]byte, error)) error {
@@ -124,12 +188,15 @@ func attach(cl *call, s *translate.Signable, sign func(statement []byte) ([]byte
 	return nil
 }
 
-// changeKey selects the key that signs changes: Config.SignAs, the client certificate's key, or one
-// of the caller's SSH keys in ssh-agent. release closes the connection to the agent.
+// changeKey selects the key that signs changes: Config.SignAs, the token's or the client certificate's
+// key, or one of the caller's SSH keys in ssh-agent. release closes the connection to the agent.
 func (c *Client) changeKey(ctx context.Context, sshKeys []string) (key ssh.Signer, release func(), err error) {
 	if c.cfg.SignAs != nil {
 		key, err = c.cfg.SignAs()
 		return key, func() {}, err
+	}
+	if key, err := c.tokenSigner(ctx, sshKeys); err == nil {
+		return key, func() {}, nil
 	}
 	why := "a bearer token cannot sign it"
 	if private, ok := c.certificateKey.(crypto.Signer); ok && c.cfg.Token == "" && c.cfg.TokenFile == "" && c.cfg.TokenSource == nil {

@@ -22,6 +22,8 @@ type Bearer struct {
 	// Principal selects one of the principals that a person's ID token matches. It may be empty if
 	// there is only one.
 	Principal string
+	// SigningKey signs the changes of an API token that came with a key. It is never sent.
+	SigningKey config.TokenKey
 }
 
 func (b Bearer) setHeaders(h http.Header) {

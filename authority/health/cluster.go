@@ -66,7 +66,7 @@ func (p *problems) adminTokens() {
 		if t.Account != nil || t.RevokedAt != 0 || t.ExpiresAt <= t.Created.At.Add(lifecycle.Day) {
 			continue
 		}
-		if other := last[t.Principal]; other == nil || t.ExpiresAt > other.ExpiresAt {
+		if other := last[t.Principal]; other == nil || p.outlasts(t, other) {
 			last[t.Principal] = t
 		}
 	}
@@ -75,10 +75,20 @@ func (p *problems) adminTokens() {
 		t, owner := last[name], p.View.Principal(name)
 		if owner != nil && owner.RevokedAt == 0 && slices.ContainsFunc(owner.Grants, isAdmin) && p.expiresSoon(t.Created.At, t.ExpiresAt) {
 			p.record(Problem{Code: codeCredentialExpiring, Deadline: t.ExpiresAt,
-				Hint:    "chancery token create " + name + "; if it is no longer needed: chancery token revoke " + t.ID,
+				Hint:    "chancery token create " + name + " --out FILE; if it is no longer needed: chancery token revoke " + t.ID,
 				Message: fmt.Sprintf("the last API token of the admin %s %s", name, p.expiry(t.ExpiresAt))}, name, "")
 		}
 	}
+}
+
+// outlasts reports whether an admin can work for longer with token a than with b. A token that signs changes
+// comes first, if the admin has no other way to sign them.
+func (p *problems) outlasts(a, b *lifecycle.Token) bool {
+	needsKey := p.View.Cluster().Settings.RequiresSignatures() && !p.View.Principal(a.Principal).CanSignChanges()
+	if needsKey && (a.SigningKey == "") != (b.SigningKey == "") {
+		return a.SigningKey != ""
+	}
+	return a.ExpiresAt > b.ExpiresAt
 }
 
 // openFences reports fences that take longer than the leases of silent nodes and an election.

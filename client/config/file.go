@@ -19,6 +19,8 @@ type File struct {
 
 	// ProbeKey is the private key with which a consumer's probe logs in, as PKCS#8 DER. It may be nil.
 	ProbeKey []byte
+	// SigningKey signs the token's changes. It may be empty.
+	SigningKey TokenKey
 }
 
 const (
@@ -30,6 +32,9 @@ const (
 	probeKeyPrefix = "probe-key:"
 	// A file with a key has another header, so that older programs ask for an upgrade.
 	probeKeyHeader = fileHeader + ".1"
+
+	// The line has the form of a comment, because the token is useful to programs that sign no changes.
+	signingKeyPrefix = "# signing-key:"
 )
 
 var apiToken = regexp.MustCompile(`^chy_[0-9a-f]{16}_[\w-]{43}$`)
@@ -45,11 +50,16 @@ func (f File) Encode() string {
 		header = probeKeyHeader
 		probeKey = probeKeyPrefix + " " + base64.StdEncoding.EncodeToString(f.ProbeKey) + "\n"
 	}
+	var signingKey string
+	if f.SigningKey != "" {
+		signingKey = signingKeyPrefix + " " + f.SigningKey.line() + "\n"
+	}
 	return header + "\n" +
 		"# Keep this file secret. Pass its path to chancery --context.\n" +
 		addrsPrefix + " " + strings.Join(f.Addrs, ",") + "\n" +
 		f.CA +
 		probeKey +
+		signingKey +
 		tokenPrefix + " " + f.Token + "\n"
 }
 
@@ -92,6 +102,15 @@ func parseFile(path, text string) (File, error) {
 		number++
 		line = strings.TrimSpace(line)
 		switch {
+		case strings.HasPrefix(line, signingKeyPrefix):
+			if f.SigningKey != "" {
+				return damaged("has a second signing key")
+			}
+			if f.SigningKey = parseTokenKeyLine(strings.TrimPrefix(line, signingKeyPrefix)); f.SigningKey == "" {
+				return damaged("has a damaged or incomplete signing key")
+			}
+		case strings.Contains(line, signingKeyPrefix): // other errors quote addresses and certificates
+			return damaged("has a signing key in the wrong place")
 		case line == "", strings.HasPrefix(line, "#"):
 		case !hasHeader && (line == fileHeader || line == probeKeyHeader):
 			hasHeader = true

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/osfile"
@@ -237,6 +238,11 @@ func (c *Cluster) people(ctx context.Context, admin *client.Client) error {
 		}
 		if err != nil {
 			return fmt.Errorf("make a token for %s: %w", who, err)
+		}
+		if t.PrivateKey != "" {
+			if err := os.WriteFile(c.token(who)+config.TokenKeySuffix, []byte(t.PrivateKey), 0o600); err != nil {
+				return fmt.Errorf("write the signing key of %s: %w", who, err)
+			}
 		}
 		if err := os.WriteFile(c.token(who), []byte(t.Secret+"\n"), 0o600); err != nil {
 			return fmt.Errorf("write the token of %s: %w", who, err)

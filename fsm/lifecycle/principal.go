@@ -169,6 +169,16 @@ type Token struct {
 	Person PersonID `cbor:"12,keyasint,omitempty"`
 	// PersonSub identifies Person. From Format 7 on.
 	PersonSub PersonSub `cbor:"13,keyasint,omitempty"`
+
+	// SigningKey is the public key that signs the token's changes, as in authorized_keys. From Format 10 on.
+	SigningKey string `cbor:"14,keyasint,omitempty" json:",omitempty"`
+	// SigningKeyEnded is set once the principal has got an SSH key, which replaces SigningKey.
+	SigningKeyEnded bool `cbor:"15,keyasint,omitempty" json:",omitempty"`
+}
+
+// SignsChanges reports whether the token is valid, and has a key that signs changes.
+func (t *Token) SignsChanges(now Instant) bool {
+	return t.SigningKey != "" && !t.SigningKeyEnded && t.RevokedAt == 0 && !t.Ended(now)
 }
 
 // Ended reports whether the token has expired.

@@ -217,6 +217,9 @@ func execute(x *tx, cmd *command.Command) Outcome {
 	if o := x.checkAdminCanLogIn(before, cmd.Body); !o.OK() {
 		return o
 	}
+	if o := x.checkAdminTokenKeyRemains(before, cmd.Body); !o.OK() {
+		return o
+	}
 	x.followReports()
 	x.notePersonName(cmd.Header.Person, cmd.Header.PersonSub)
 	x.fenceUnstored()

@@ -118,7 +118,7 @@ func (x *tx) callerSource() lifecycle.Source {
 		return x.head.Source
 	}
 	key, _ := sshsig.ClaimedSigner(x.head.Signatures[0]) // checkCaller has verified it
-	return SigningKeySource(x.principal(x.head.Actor), key)
+	return x.SignerSource(x.principal(x.head.Actor), x.head.Source, key)
 }
 
 // SigningKeySource returns the source for a key with which a principal has signed.

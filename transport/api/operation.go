@@ -223,7 +223,7 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) (any, error)
 // wouldNeedSignature reports whether a caller with a token planned a change that must be signed. The
 // plan does not fail, because pipelines plan changes that an admin signs later.
 func (c *call) wouldNeedSignature(v *state.View, change command.Body) bool {
-	hasToken := c.caller.TokenID != "" || c.caller.Claims != nil
+	hasToken := (c.caller.TokenID != "" && c.caller.TokenKey(v) == "") || c.caller.Claims != nil
 	return hasToken && change != nil && c.r.Header.Get(wire.HeaderSignature) == "" && v.Cluster().Settings.RequiresSignatures() &&
 		v.ClassOf(&command.Command{Body: change, Header: command.Header{Actor: c.caller.Principal}}) == state.ClassCaller
 }

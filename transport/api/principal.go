@@ -235,6 +235,9 @@ func (c *call) revokePrincipal(req authority.Request, _ *nothing) (any, error) {
 func tokenView(t *lifecycle.Token) wire.Token {
 	w := wire.Token{ID: t.ID, Principal: t.Principal, Label: t.Label, ExpiresAt: wire.Time(t.ExpiresAt), Created: origin(t.Created), RevokedAt: wire.Time(t.RevokedAt),
 		Unsigned: t.Unsigned, Source: t.Source.Credential(), PersonID: t.Person, PersonSub: t.PersonSub}
+	if !t.SigningKeyEnded {
+		w.SigningKey = t.SigningKey
+	}
 	if a := t.Account; a != nil {
 		w.ACME = &wire.TokenAccount{Issuer: string(a.Issuer), Contact: append([]string{}, a.Contact...)}
 		w.ExpiresAt = 0 // it ends with its principal
@@ -410,7 +413,7 @@ func (c *call) whoAmI() (any, error) {
 	if a := c.caller.Admission; a.IDP != "" {
 		out.Via, out.IDP, out.ExpiresAt = "token", wire.Text(a.IDP), wire.Time(a.ExpiresAt)
 	} else if c.caller.TokenID != "" {
-		out.Via = "token"
+		out.Via, out.TokenKey = "token", c.caller.TokenKey(c.snap.View)
 		if t := c.snap.Token(c.caller.TokenID); t != nil {
 			out.ExpiresAt = wire.Time(t.ExpiresAt)
 		}

@@ -7,10 +7,8 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -20,8 +18,9 @@ func init() {
 	declare(reading[wire.ChangeStatement]("log.statement", wire.PathChangeStatement, "Get the statement that the caller of a change signed", (*call).showChangeStatement, wire.QueryActor))
 }
 
-// takeSignature reads wire.HeaderSignature.
+// takeSignature reads wire.HeaderSignature and wire.HeaderNewKey.
 func (c *call) takeSignature(req *authority.Request) error {
+	req.NewKey = c.r.Header.Get(wire.HeaderNewKey)
 	switch v := c.r.Header[wire.HeaderSignature]; {
 	case len(v) == 0:
 		return nil
@@ -50,7 +49,10 @@ func withSigningInputs(err error) error {
 	}
 	e := wire.Errorf(wire.SignatureRequired, "%s", needed.Why).
 		WithHint("run the command with a current client, and with a client certificate or --sign-as and an SSH key of %s", change.Actor)
-	e.Signing = &wire.SigningInputs{Cluster: change.Cluster, Epoch: change.Epoch, Actor: change.Actor, SSHKeys: notNil(needed.SSHKeys),
+	if needed.TokenKey != "" {
+		e = e.WithHint("make the change with a current CLI or SDK, which signs it with the key that came with the token")
+	}
+	e.Signing = &wire.SigningInputs{Cluster: change.Cluster, Epoch: change.Epoch, Actor: change.Actor, SSHKeys: notNil(needed.SSHKeys), TokenKey: needed.TokenKey,
 		BaseRevision: change.Base.Revision, Base: change.Base.Content, Person: change.Person, PersonSub: change.PersonSub,
 		Kind: uint16(change.Body.Kind()), Plan: command.Marshal(change.Body), Nodes: map[string]string{}}
 	for _, id := range command.NamedNodes(requested) {
@@ -97,6 +99,11 @@ func (c *call) showChangeStatement() (any, error) {
 	}
 	out := wire.ChangeStatement{RequestID: id, Actor: s.Actor, Index: s.Index, At: wire.Time(s.At), Statement: string(s.Text),
 		Signature: string(s.Signature), PublicKey: key.String()}
+	for _, t := range c.snap.Tokens() {
+		if t.Principal == s.Actor && t.SigningKey == out.PublicKey {
+			out.TokenID, out.TokenRequestID = t.ID, t.Created.RequestID
+		}
+	}
 	if redacted := strings.Join(redactLines(strings.Split(out.Statement, "\n")), "\n"); redacted != out.Statement && !c.seesWebhookURLs() {
 		out.Statement, out.Signature = redacted, "" // the signature would look forged
 	}
@@ -110,7 +117,7 @@ func signedChangeEffects(say func(string, ...any), v *state.View, next lifecycle
 	}
 	say("clients that do not sign could still read, sign, issue and revoke, but not make other changes, and their SSH logins could not sign or issue")
 	for _, p := range v.Principals() {
-		if p.RevokedAt == 0 && !p.CanSignChanges() && makesChanges(p) {
+		if p.RevokedAt == 0 && !p.CanSignChanges() && state.MakesChanges(p) && !v.HasTokenKey(p.Name) {
 			say("%s (%s) has no SSH key or client certificate, and could no longer make changes other than revoking and suspending", p.Name, strings.Join(roles(p), ", "))
 		}
 	}
@@ -119,8 +126,4 @@ func signedChangeEffects(say func(string, ...any), v *state.View, next lifecycle
 			say("every node would have to reach the identity provider %s, to fetch its keys itself", p.Name)
 		}
 	}
-}
-
-func makesChanges(p *lifecycle.Principal) bool {
-	return access.Decide(p, permission.ConsumerEdit, "").Allowed // admins and operators of any key
 }

@@ -61,6 +61,10 @@ type Token struct {
 	// It can neither sign nor issue.
 	Unsigned bool `json:"unsigned,omitempty"`
 
+	// SigningKey is the public key that signs the token's changes, as in authorized_keys. It is empty if the
+	// token has none, or if an SSH key of the principal has replaced it.
+	SigningKey string `json:"signing_key,omitempty"`
+
 	// ACME is set if the token is an ACME account, which has a key pair and no secret.
 	ACME *TokenAccount `json:"acme,omitempty"`
 
@@ -120,6 +124,10 @@ type CreatedToken struct {
 	Secret    string   `json:"token"` // "chy_..."; empty for a repeated request
 	RequestID string   `json:"request_id"`
 	Position  Position `json:"position"`
+
+	// PrivateKey is the private half of SigningKey, as an OpenSSH private key file. The SDK generates it, and
+	// no node ever has it. Store it beside the token's file, under that file's name followed by ".key".
+	PrivateKey string `json:"-"`
 }
 
 // Namespace and first line of a login challenge. A client signs a challenge only in this
@@ -183,6 +191,8 @@ type WhoAmI struct {
 	Cluster   string                  `json:"cluster"`
 	Node      string                  `json:"node"`
 	Position  Position                `json:"position"`
+
+	TokenKey string `json:"token_key,omitempty"` // the public key that signs changes for the token
 
 	Person    string              `json:"person,omitempty"`     // who logged in with single sign-on
 	PersonID  lifecycle.PersonID  `json:"person_id,omitempty"`  // PROVIDER/NAME

@@ -14,6 +14,10 @@ const HeaderSignature = "Chancery-Signature"
 // SignatureOffer asks the leader for SigningInputs even if the cluster does not require signatures.
 const SignatureOffer = "offer"
 
+// HeaderNewKey carries the Ed25519 public key that the client has generated for a new token, as in
+// authorized_keys. The leader ignores it if the token gets no signing key.
+const HeaderNewKey = "Chancery-New-Key"
+
 // HeaderRead carries the digest of the values from which a change was built. The change fails with
 // PreconditionFailed if the object that it replaces has other values.
 const HeaderRead = "Chancery-Read"
@@ -35,6 +39,9 @@ type SigningInputs struct {
 	SSHKeys      []string `json:"ssh_keys"` // of the actor, for selecting a key in ssh-agent
 	BaseRevision uint64   `json:"base_revision"`
 	Base         []byte   `json:"base,omitempty"` // CBOR of the values that the change replaces
+
+	// TokenKey is the public key that signs changes for the caller's API token, if it has one.
+	TokenKey string `json:"token_key,omitempty"`
 
 	Kind  uint16            `json:"kind"`
 	Plan  []byte            `json:"plan"`  // CBOR of the command as the leader planned it
@@ -105,4 +112,9 @@ type ChangeStatement struct {
 	Statement string `json:"statement"`
 	Signature string `json:"signature"`  // armored, in the namespace chancery-change; empty if the statement is redacted
 	PublicKey string `json:"public_key"` // the key that signed, as in authorized_keys
+
+	// TokenID is set if PublicKey is the signing key of an API token that is still in the state.
+	// TokenRequestID is then the request that created that token and registered the key.
+	TokenID        string `json:"token_id,omitempty"`
+	TokenRequestID string `json:"token_request_id,omitempty"`
 }

@@ -82,6 +82,10 @@ func (p *planner) checkSigningKey(have, want Principal) {
 	case err != nil && widens:
 		p.addf(at, "these changes must be signed, but %v; use a client certificate, add an SSH key of %s to ssh-agent, or pass --sign-as FILE", err, name)
 	case err != nil:
+	case key.String() == p.state.Caller.TokenKey:
+		if after && len(want.SSHKeys) > 0 && len(p.plan.Changes) > 1 {
+			p.addf(pathOf(Principals, name), "an SSH key replaces the token's key, which signs this command's changes; first run chancery principal grant %s --ssh-key FILE, and then sign with that key", name)
+		}
 	case !holds(have, key):
 		p.addf(at, "these changes must be signed, but the signing key %s is not a key of %s", key.Fingerprint(), name)
 	case after && !holds(want, key):

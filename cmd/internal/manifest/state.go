@@ -97,7 +97,13 @@ func newState(settings lifecycle.Settings, me wire.WhoAmI) *State {
 }
 
 // SSHKeys returns the caller's SSH keys, if the caller can read principals.
-func (s *State) SSHKeys() []string { return s.principals[s.Caller.Principal].SSHKeys }
+// For a token with a signing key, it returns that key instead.
+func (s *State) SSHKeys() []string {
+	if s.Caller.TokenKey != "" {
+		return []string{s.Caller.TokenKey}
+	}
+	return s.principals[s.Caller.Principal].SSHKeys
+}
 
 func (s *State) decide(verb permission.Verb, key string) permission.Decision {
 	me := &lifecycle.Principal{Name: s.Caller.Principal, Grants: grants(s.Caller.Roles)}

@@ -75,8 +75,20 @@ func (b *builder) addPrincipal() command.Body {
 func (b *builder) revokePrincipal() command.Body { return &command.RevokePrincipal{Name: b.name} }
 
 func (b *builder) createToken() command.Body {
-	in := request[wire.CreateToken](b)
-	return b.newToken(in.Principal, in.Label, b.expiry(planned[command.AddToken](b).ExpiresAt, cmp.Or(in.TTL, compose.TokenTTL)))
+	in, plan := request[wire.CreateToken](b), planned[command.AddToken](b)
+	c := b.newToken(in.Principal, in.Label, b.expiry(plan.ExpiresAt, cmp.Or(in.TTL, compose.TokenTTL)))
+	c.SigningKey = b.signingKey(plan.SigningKey)
+	return c
+}
+
+// signingKey returns the key that the client has generated, or "" if the leader has planned none. Omitting
+// the key only narrows what the token can do.
+func (b *builder) signingKey(planned string) string {
+	if planned == "" {
+		return ""
+	}
+	b.require(planned == b.NewKey)
+	return b.NewKey
 }
 
 func (b *builder) newToken(principal, label string, expires lifecycle.Instant) *command.AddToken {

@@ -28,6 +28,7 @@ type Request struct {
 	Body       []byte // JSON
 	RequestID  string
 	BreakGlass string
+	NewKey     string            // the value of wire.HeaderNewKey
 	Now        lifecycle.Instant // the client's clock
 }
 

@@ -54,6 +54,9 @@ func showStatement(s *cmdutil.Session) error {
 	s.Receiptf("wrote %[1]s and %[1]s.sig; verify them with: %[2]s", out, verify)
 	summary := s.Summary(out)
 	summary.AddField("Signature", out+".sig")
+	if st.TokenID != "" {
+		summary.AddField("Signed with", "the key of token "+st.TokenID+", which request "+st.TokenRequestID+" created")
+	}
 	summary.Next = output.Step{Label: "Verify them", Command: verify}
 	s.Announce(summary)
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {

@@ -95,9 +95,9 @@ func runTokenRevoke(s *cmdutil.Session) error {
 
 // makeToken creates a token. If the first answer was lost, and the secret with it, that token is
 // revoked and another one created. A request id that the user gave stands for one token only.
-func makeToken(ctx context.Context, s *cmdutil.Session, c *client.Client, req wire.CreateToken) (*wire.CreatedToken, error) {
+func makeToken(ctx context.Context, s *cmdutil.Session, c *client.Client, req wire.CreateToken, opts ...client.Option) (*wire.CreatedToken, error) {
 	for {
-		t, err := c.CreateToken(ctx, req, s.ChangeOptions()...)
+		t, err := c.CreateToken(ctx, req, append(s.ChangeOptions(), opts...)...)
 		if err != nil || t.Secret != "" || s.RequestID() != "" {
 			return t, err
 		}
@@ -109,11 +109,16 @@ func makeToken(ctx context.Context, s *cmdutil.Session, c *client.Client, req wi
 
 func newCmdTokenCreate() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:        "create",
-		Args:        "PRINCIPAL",
-		Summary:     "create an API token",
-		Description: "The secret is shown only once.",
-		Examples:    []string{"chancery token create ci-bot --out ci-bot.token", "chancery token create web --context-out web.context"},
+		Name:    "create",
+		Args:    "PRINCIPAL",
+		Summary: "create an API token",
+		Description: `
+			The secret is shown only once.
+
+			The token of an admin or operator comes with a key that signs its changes, unless the
+			principal has an SSH key. --context-out includes that key, and --out writes it to FILE.key,
+			which must stay beside FILE. A token that is printed gets no key.`,
+		Examples: []string{"chancery token create ci-bot --out ci-bot.token", "chancery token create web --context-out web.context"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("ttl", "expire the API token after `DURATION`, such as 8h or 30d").
 				DefaultText("30d"),
@@ -145,21 +150,30 @@ func createToken(s *cmdutil.Session) error {
 		return err
 	}
 	defer file.Close()
-	t, err := makeToken(s.Ctx, s, c, req)
+	keyFile := newTokenKeyFile(s, file)
+	t, err := makeToken(s.Ctx, s, c, req, keyFile.options()...)
 	if err != nil {
 		return err
 	}
 	if t.Secret == "" {
 		return secretLostError(t)
 	}
+	if err := keyFile.write(t); err != nil {
+		return err
+	}
 	summary := s.Summary(t.Principal)
 	addToken(summary, t)
+	receipt := tokenReceipt(t)
+	if t.PrivateKey != "" {
+		summary.AddField("Signing key", string(keyFile))
+		receipt += "; keep its signing key " + string(keyFile) + " beside it"
+	}
 	return newSecret{
 		response: t,
 		field:    &t.Secret,
 		text:     t.Secret,
 		undo:     "chancery token revoke " + t.ID + ", then create another",
-		receipt:  tokenReceipt(t),
+		receipt:  receipt,
 		summary:  summary,
 	}.write(s, file)
 }

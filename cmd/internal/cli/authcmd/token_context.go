@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -55,6 +56,7 @@ func writeContextToken(s *cmdutil.Session, file *cmdutil.NewContextFile, req wir
 	if t.Secret == "" {
 		return nil, secretLostError(t)
 	}
+	file.SetSigningKey(config.TokenKey(t.PrivateKey))
 	if err := file.Write(t.Secret, "chancery token revoke "+t.ID); err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ func (s *Session) ContextFileToken() client.TokenSource {
 		if err != nil {
 			return client.Bearer{}, fmt.Errorf("read the context: %w", err)
 		}
-		return client.Bearer{Token: file.Token}, nil
+		return client.Bearer{Token: file.Token, SigningKey: file.SigningKey}, nil
 	}
 }
 
@@ -147,6 +147,9 @@ func isNodeCA(ca *x509.Certificate) bool {
 
 // SetProbeKey adds a private key, as PKCS#8 DER, to what Write stores.
 func (f *NewContextFile) SetProbeKey(der []byte) { f.content.ProbeKey = der }
+
+// SetSigningKey adds the token's signing key, which may be empty, to what Write stores.
+func (f *NewContextFile) SetSigningKey(key config.TokenKey) { f.content.SigningKey = key }
 
 // Write completes the file. If it cannot, its error contains undo, the command that makes the token useless.
 func (f *NewContextFile) Write(token, undo string) error {

@@ -94,11 +94,14 @@ func (s *Session) signAs() func() (ssh.Signer, error) {
 	return sync.OnceValues(func() (ssh.Signer, error) { return s.OpenSSHKey(file) })
 }
 
-// storedKey returns the value of client.Config.FallbackKey.
+// storedKey returns the value of client.Config.FallbackKey, which is nil if no key is stored.
 func (s *Session) storedKey() func() (ssh.Signer, error) {
+	keys, err := config.LoadSigningKeys()
+	file := keys.For(s.Profile)
+	if file == "" && err == nil {
+		return nil
+	}
 	return sync.OnceValues(func() (ssh.Signer, error) {
-		keys, err := config.LoadSigningKeys()
-		file := keys.For(s.Profile)
 		if file == "" {
 			return nil, err
 		}
