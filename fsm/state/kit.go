@@ -56,14 +56,18 @@ func (x *tx) kitCustodyRule(c *command.SetSettings) *lifecycle.ApprovalRule {
 // It counts while it is the caller. One from before Format10 always counts, because a revocation that
 // relied on it must still succeed.
 func (x *tx) offlineAdmin() string {
-	cluster, p := x.Cluster(), x.principal(lifecycle.RecoveryAdminName)
-	if cluster.Format < command.Format10 || cluster.Kit == nil || p == nil {
+	cluster := x.Cluster()
+	if cluster.Format < command.Format10 || cluster.Kit == nil {
 		return ""
 	}
-	if x.head.Actor == p.Name || p.Created.At < cluster.Format10At || !slices.Contains(p.Certs, cluster.Kit.RecoveryKeySHA256) {
+	holder := get[NameRow](x.hot, TableCerts, cluster.Kit.RecoveryKeySHA256)
+	if holder == nil || holder.Name == x.head.Actor {
 		return ""
 	}
-	return p.Name
+	if p := x.principal(holder.Name); p == nil || p.Created.At < cluster.Format10At {
+		return ""
+	}
+	return holder.Name
 }
 
 // hasSigningAdmin reports whether an admin of all keys other than except can sign changes.
