@@ -13,9 +13,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
@@ -149,7 +151,20 @@ func temporaryCertificate() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	template := &x509.Certificate{DNSNames: []string{"bootstrap.invalid"}, NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour)}
+	template := &x509.Certificate{DNSNames: []string{temporaryName}, NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
+}
+
+// temporaryName is the DNS name in a temporaryCertificate.
+const temporaryName = "bootstrap.invalid"
+
+// IsOwnCertificate reports whether cert is the node's TLS certificate, or the temporary one of a
+// node that cannot start yet. It tells a node from other programs, and authenticates nothing.
+func IsOwnCertificate(c Config, cert *x509.Certificate) bool {
+	if slices.Contains(cert.DNSNames, temporaryName) {
+		return true
+	}
+	id, err := NodeID(c)
+	return err == nil && string(id) == identity.SPKIHashOf(cert)
 }

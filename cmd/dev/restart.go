@@ -2,6 +2,7 @@ package dev
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -26,8 +27,7 @@ func (p *process) restart() error {
 	}
 	name, log := nodeName(p.number), shell.Quote(p.options.log(p.number))
 	for deadline := time.Now().Add(setupTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		// The public port opens after the API port. It also opens while a node waits for its HSM.
-		listening := acceptsConnections(conf.Listen.Public)
+		listening := isListening(conf)
 		if ended, exit := p.ended(); ended {
 			return fmt.Errorf("%s exited during startup (%w); to see why: tail %s", name, cmp.Or(exit, errStopped), log)
 		}
@@ -36,6 +36,25 @@ func (p *process) restart() error {
 		}
 	}
 	return fmt.Errorf("%s does not accept connections after %v; to see why: tail %s", name, setupTimeout, log)
+}
+
+// isListening reports whether the node itself, and not another program, has its public port. That
+// port opens after the API port, and also while the node waits for its HSM or for a join token.
+func isListening(conf daemon.Config) bool {
+	addr := conf.Listen.Public
+	if conf.TLS.PlainPublic {
+		if !acceptsConnections(addr) {
+			return false
+		}
+		addr = conf.Listen.API
+	}
+	dialer := &net.Dialer{Timeout: time.Second}
+	conn, err := tls.DialWithDialer(dialer, "tcp", addr, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // the certificate is compared below
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	return daemon.IsOwnCertificate(conf, conn.ConnectionState().PeerCertificates[0])
 }
 
 func acceptsConnections(addr string) bool {
