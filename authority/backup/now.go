@@ -57,7 +57,7 @@ func (s *Service) Latest(ctx context.Context) (Written, error) {
 }
 
 // ErrNoRecipients is returned as long as nobody could decrypt a backup.
-var ErrNoRecipients = errors.New(`no backup is written, because none is written in clear and the cluster names no recipients: after cluster bootstrap --kit, run chancery apply -f DIR/pki.toml; without a kit, run chancery backup create-key backup.key, then chancery cluster set backup='{"recipients": ["age1..."]}'`)
+var ErrNoRecipients = errors.New(`no backup is written, because none is written in clear and the cluster names no recipients: run chancery cluster set-kit`)
 
 func (s *Service) recipients(v *state.View) (*lifecycle.Cluster, []age.Recipient, error) {
 	c := v.Cluster()

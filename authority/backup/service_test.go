@@ -198,7 +198,7 @@ func TestNothingIsWrittenInClear(t *testing.T) {
 	if files := n.names(""); len(files) > 0 {
 		t.Errorf("without recipients, %q was written", files)
 	}
-	if why := n.Trouble(); !strings.Contains(why, "chancery cluster set backup=") {
+	if why := n.Trouble(); !strings.Contains(why, "chancery cluster set-kit") {
 		t.Errorf("status says %q", why)
 	}
 }

@@ -31,7 +31,7 @@ var nonDestructive = []string{
 	"ceremony deliver", "ceremony run", // they publish revocations that key revoke has made
 	"cert import", "cert issue", "cert list", "cert release", "cert renew", "cert show", "cert sign", "cert status",
 	"cluster bootstrap", "cluster ca", "cluster confirm-recovery", "cluster raise-format", "cluster rotate-ca",
-	"cluster rotate-gossip-key", "cluster set", "cluster show", "completion", "console",
+	"cluster rotate-gossip-key", "cluster set", "cluster set-kit", "cluster show", "completion", "console",
 	"consumer confirm", "consumer enrol", "consumer list", "consumer register", "consumer run", "consumer show", "consumer waive",
 	"context add", "context list", "context use", "crl fetch", "dev", "dev kill", "dev start", "dev stop", "events", "export",
 	"help all", "help examples", "help exit-codes", "help roles", "help verbs", "idp add", "idp list", "idp show", "init",

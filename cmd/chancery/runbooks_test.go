@@ -195,6 +195,7 @@ func (p *pageRun) source(t *testing.T, name string) {
 // readerInput replaces what the reader types, or copies from an earlier command's output.
 var readerInput = []string{
 	"/dev/stdin", "typed",
+	`"KIT"`, `"'"$kit_recipient"'"`,
 	"RECIPIENT", `'"$recipient"'`,
 	"--confirm CODE", `--confirm "$code"`,
 	"--out rescued", "--out rescued 2>rescue.log &", // waits for a command on another host

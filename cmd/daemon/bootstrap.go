@@ -17,6 +17,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -152,7 +153,11 @@ func (b *bootstrapper) formCluster(ctx context.Context, attempt disk.Attempt) er
 		return err
 	}
 	admin, adminErr := b.config.Cluster.readAdminCert(time.Now())
-	b.setAdmin(admin)
+	public, kitErr := b.config.Cluster.readKit()
+	if kitErr != nil { // like an unusable certificate, it keeps every peer from creating the cluster
+		admin, adminErr = nil, errors.Join(adminErr, kitErr)
+	}
+	b.setAdmin(admin, public)
 	self := b.setState(bootstrap.Blank)
 	next, err := bootstrap.Decide(self, bootstrap.Query(ctx, secret, b.peers, bootstrap.Request{From: self.Address, Resume: string(attempt)}))
 	switch {
@@ -167,7 +172,7 @@ func (b *bootstrapper) formCluster(ctx context.Context, attempt disk.Attempt) er
 	case adminErr != nil && !errors.Is(err, bootstrap.ErrNeedsToken): // only a new cluster needs the certificate
 		return adminErr
 	case next.Create:
-		return b.create(ctx, secret, admin)
+		return b.create(ctx, secret, admin, public)
 	}
 	return err
 }
@@ -208,7 +213,7 @@ func (b *bootstrapper) readJoinToken() (t authority.JoinToken, err error) {
 }
 
 // create creates the cluster, with a join token for each of the other peers.
-func (b *bootstrapper) create(ctx context.Context, secret bootstrap.Secret, admin *x509.Certificate) error {
+func (b *bootstrapper) create(ctx context.Context, secret bootstrap.Secret, admin *x509.Certificate, public *kit.Public) error {
 	b.setState(bootstrap.Joining)
 	if err := b.withUnfinishedDir(func(d *disk.Dir) error { return errors.Join(d.DiscardAttempt(), d.BeginAttempt(attemptCreate)) }); err != nil {
 		return err
@@ -227,7 +232,11 @@ func (b *bootstrapper) create(ctx context.Context, secret bootstrap.Secret, admi
 	if err != nil {
 		return fmt.Errorf("create the cluster: %w", err)
 	}
-	err = commitGenesis(ctx, b.config, p, b.log, newGenesis(b.config, p, clusterID, b.version, admin), invitations...)
+	genesis := newGenesis(b.config, p, clusterID, b.version, admin)
+	err = addKit(genesis, public)
+	if err == nil {
+		err = commitGenesis(ctx, b.config, p, b.log, genesis, invitations...)
+	}
 	if err == nil {
 		err = p.finishInit(b.config, clusterID)
 	}
@@ -283,12 +292,16 @@ func (b *bootstrapper) setState(s bootstrap.State) bootstrap.Status {
 }
 
 // setAdmin tells the peers the key of the first admin. cert is nil if the file is not usable.
-func (b *bootstrapper) setAdmin(cert *x509.Certificate) {
+func (b *bootstrapper) setAdmin(cert *x509.Certificate, public *kit.Public) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.status.Config.AdminKey = ""
 	if cert != nil {
 		b.status.Config.AdminKey = identity.SPKIHashOf(cert)
+	}
+	b.status.Config.Kit = ""
+	if public != nil {
+		b.status.Config.Kit = string(public.Fingerprint())
 	}
 }
 

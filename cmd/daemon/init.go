@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cluster/keyring"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
 	"github.com/chancery-project/chancery/cmd/internal/sudo"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -34,21 +35,31 @@ const adminLifetime = 365 * 24 * time.Hour
 // AdminName is the first principal of every cluster.
 const AdminName = "admin"
 
-// Init founds a cluster in an empty data directory and writes the first admin's credential to
+// CheckInit returns the error with which Init would refuse to start. It creates adminOut.
+func CheckInit(c Config, adminOut string) error {
+	switch blank, err := disk.Blank(c.DataDir); {
+	case err != nil:
+		return fmt.Errorf("found a cluster: %w", err)
+	case !blank && founded(c.DataDir):
+		return fmt.Errorf("found a cluster: %w", inCluster(c.DataDir))
+	case !blank:
+		return fmt.Errorf("found a cluster: %s is not empty: choose another data_dir, or, if an earlier init failed in it, remove it first", c.DataDir)
+	}
+	return sudo.AsCaller(func() error { return checkAdminOut(adminOut) })
+}
+
+// Init is InitWithKit for a cluster without a kit.
+func Init(ctx context.Context, c Config, adminOut, version string, log *slog.Logger) (clusterID string, err error) {
+	return InitWithKit(ctx, c, nil, adminOut, version, log)
+}
+
+// InitWithKit founds a cluster in an empty data directory and writes the first admin's credential to
 // adminOut: ca.pem, admin.crt, and admin.key with mode 0600. It returns the cluster id.
 //
 // It runs the node for a moment without connections, because the first entry is committed to
-// the log like any other.
-func Init(ctx context.Context, c Config, adminOut, version string, log *slog.Logger) (clusterID string, err error) {
-	switch blank, err := disk.Blank(c.DataDir); {
-	case err != nil:
-		return "", fmt.Errorf("found a cluster: %w", err)
-	case !blank && founded(c.DataDir):
-		return "", fmt.Errorf("found a cluster: %w", inCluster(c.DataDir))
-	case !blank:
-		return "", fmt.Errorf("found a cluster: %s is not empty: choose another data_dir, or, if an earlier init failed in it, remove it first", c.DataDir)
-	}
-	if err := sudo.AsCaller(func() error { return checkAdminOut(adminOut) }); err != nil {
+// the log like any other. Unless public is nil, that entry has the kit and turns backups on.
+func InitWithKit(ctx context.Context, c Config, public *kit.Public, adminOut, version string, log *slog.Logger) (clusterID string, err error) {
+	if err := CheckInit(c, adminOut); err != nil {
 		return "", err
 	}
 	clusterID = newClusterID()
@@ -62,7 +73,11 @@ func Init(ctx context.Context, c Config, adminOut, version string, log *slog.Log
 	if err != nil {
 		return "", err
 	}
-	if err := commitGenesis(ctx, c, p, log, newGenesis(c, p, clusterID, version, admin)); err != nil {
+	genesis := newGenesis(c, p, clusterID, version, admin)
+	if err := addKit(genesis, public); err != nil {
+		return "", err
+	}
+	if err := commitGenesis(ctx, c, p, log, genesis); err != nil {
 		return "", fmt.Errorf("found a cluster: %w", err)
 	}
 	bundle, err := identity.NewBundle(p.ca.Certificate())

@@ -117,9 +117,11 @@ func checkBlank(want Config, r Response, names map[string]Address) error {
 	case got.Name != want.Name:
 		return fmt.Errorf("its cluster.name is %q, not %q", got.Name, want.Name)
 	case got.AdminKey == "":
-		return errors.New("it has no usable cluster.admin_cert; see its log")
+		return errors.New("it has no usable cluster.admin_cert, or an invalid kit.pub; see its log")
 	case got.AdminKey != want.AdminKey:
 		return errors.New("its cluster.admin_cert contains a different key")
+	case got.Kit != want.Kit:
+		return errors.New("its kit.pub differs from this node's, or only one of them has that file: install the same node directory on all nodes")
 	case duplicate:
 		return fmt.Errorf("its node_name %q is also the name of %s", r.Status.NodeName, other)
 	}

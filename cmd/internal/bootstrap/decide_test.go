@@ -44,6 +44,7 @@ func TestDecide(t *testing.T) {
 		{name: "other order", edit: func(r []Response) { r[1].Status.Config.Peers = Peers{"b:1", "a:1", "c:1"} }, err: "its cluster.peers is b:1,a:1,c:1"},
 		{name: "other name", edit: func(r []Response) { r[1].Status.Config.Name = "test" }, err: "cluster.name"},
 		{name: "other admin", edit: func(r []Response) { r[1].Status.Config.AdminKey = "other" }, err: "different key"},
+		{name: "other kit", edit: func(r []Response) { r[1].Status.Config.Kit = "other" }, err: "its kit.pub differs"},
 		{name: "no admin", edit: func(r []Response) { r[1].Status.Config.AdminKey = "" }, err: "no usable cluster.admin_cert"},
 		{name: "same node name", edit: func(r []Response) { r[2].Status.NodeName = "a" }, err: `"a" is also the name of a:1`},
 		{name: "invited", self: 1, edit: func(r []Response) { setMember(&r[0], "x", "token") }, want: Step{Invitation: "token"}},

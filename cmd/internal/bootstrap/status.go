@@ -20,6 +20,8 @@ type Config struct {
 	Name     string `json:"name"`
 	Peers    Peers  `json:"peers"`
 	AdminKey string `json:"admin_key"` // SHA-256 of the first admin's SubjectPublicKeyInfo
+
+	Kit string `json:"kit,omitempty"` // fingerprint of the public kit file; empty if the node has none
 }
 
 // Request asks a node for its Status.

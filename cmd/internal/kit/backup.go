@@ -100,7 +100,7 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 		c.addVersion(k, v, issuers[v.Key] != nil, !kitEscrows[v.Shared.EscrowKeyHash()])
 	}
 	if c.RecoveryAdmin == "" {
-		c.Failures = append(c.Failures, "no admin has the kit's recovery key: apply the pki.toml from chancery cluster bootstrap --kit")
+		c.Failures = append(c.Failures, "no admin has the kit's recovery key: run chancery cluster set-kit --kit kit.pub")
 	}
 	return c, err
 }

@@ -173,6 +173,12 @@ func (p *Public) Check(now time.Time) error {
 	return lifecycle.CheckNames("name constraint", p.PermitDNS)
 }
 
+// Fingerprint returns the fingerprint of the file that Marshal writes for p.
+func (p *Public) Fingerprint() Fingerprint {
+	content, _ := json.Marshal(p) // it has only strings and bytes
+	return fingerprintOf(content)
+}
+
 // RecoveryKeySHA256 returns the recovery admin's key as a principal's certs list contains it.
 func (p *Public) RecoveryKeySHA256() string { return sha256Hex(p.RecoveryKey) }
 

@@ -126,11 +126,15 @@ func formatFile(body []byte, s *sharing) ([]byte, error) {
 
 // encrypt returns a binary age file.
 func encrypt(plain []byte, passphrase string) ([]byte, error) {
+	return encryptWithCost(plain, passphrase, workFactor)
+}
+
+func encryptWithCost(plain []byte, passphrase string, cost int) ([]byte, error) {
 	recipient, err := age.NewScryptRecipient(passphrase)
 	if err != nil {
 		return nil, err
 	}
-	recipient.SetWorkFactor(workFactor)
+	recipient.SetWorkFactor(cost)
 	var file bytes.Buffer
 	w, err := age.Encrypt(&file, recipient)
 	if err != nil {

@@ -169,13 +169,15 @@ func spkiOf(key crypto.Signer) []byte {
 }
 
 // Encrypt returns the content of the kit's file.
-func (k *Kit) Encrypt(key Key) ([]byte, error) {
+func (k *Kit) Encrypt(key Key) ([]byte, error) { return k.encryptFile(key, workFactor) }
+
+func (k *Kit) encryptFile(key Key, cost int) ([]byte, error) {
 	plain, err := k.encode(key.sharing)
 	if err != nil {
 		return nil, err
 	}
 	defer clear(plain)
-	body, err := encrypt(plain, key.passphrase)
+	body, err := encryptWithCost(plain, key.passphrase, cost)
 	if err != nil {
 		return nil, err
 	}
@@ -212,6 +214,9 @@ func decodeKit(name string, plain []byte) (*Kit, *sharing, error) {
 
 // BackupIdentity returns the age identity file that decrypts the cluster's backups.
 func (k *Kit) BackupIdentity() []byte { return []byte(k.BackupKey + "\n") }
+
+// PrivateEscrowKey returns the key that opens escrow copies, so that a new kit can take it over.
+func (k *Kit) PrivateEscrowKey() *rsa.PrivateKey { return k.escrow }
 
 // RecoveryAdmin returns the private key of the recovery admin.
 func (k *Kit) RecoveryAdmin() crypto.Signer { return k.recovery }

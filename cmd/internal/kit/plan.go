@@ -136,7 +136,7 @@ func (k *Kit) checkRequest(r *Request, o RunOptions) error {
 	case k.ClusterID != "" && k.ClusterID != r.ClusterID && !o.NewCluster:
 		return fmt.Errorf("the request is from cluster %s (%s), but this kit belongs to cluster %s (%s): use the right kit, or pass --new-cluster if the kit's cluster is gone for good", r.Cluster, r.ClusterID, k.Cluster, k.ClusterID)
 	case k.ClusterID != r.ClusterID && !usesKit:
-		return fmt.Errorf("no key of cluster %s uses this kit's escrow key: use that cluster's kit, or first apply the pki.toml from chancery cluster bootstrap --kit", r.Cluster)
+		return fmt.Errorf("no key of cluster %s uses this kit's escrow key: use that cluster's kit, or first run chancery cluster set-kit --kit kit.pub and create a CA", r.Cluster)
 	case now.Before(r.CreatedAt.Add(-maxClockLag)), now.After(r.CreatedAt.Add(RequestLifetime)):
 		return fmt.Errorf("the request was created at %s and is valid for seven days, but this machine's time is %s: correct the clock, or create a new request", created, now.UTC().Format(time.RFC3339))
 	}

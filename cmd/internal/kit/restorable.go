@@ -38,7 +38,7 @@ func (p *Public) MissingAccess(access *wire.RestoreAccess) (reasons []string) {
 func (p *Plan) reviewRestore() {
 	if access := p.request.Restore; access != nil {
 		for _, reason := range p.kit.Public().MissingAccess(access) {
-			p.warnf("this kit cannot restore the cluster, because %s: apply the pki.toml from chancery cluster bootstrap --kit", reason)
+			p.warnf("this kit cannot restore the cluster, because %s: run chancery cluster set-kit --kit kit.pub", reason)
 		}
 	}
 	const maxNamed = 10

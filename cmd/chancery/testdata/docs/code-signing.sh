@@ -5,6 +5,7 @@ if [[ -n ${DEV:-} ]]; then
 	echo 'correct horse battery staple' >passphrase
 	chancery ceremony init kit --name 'Example Root CA' --permit-dns example.com --password-file passphrase
 	chancery cluster bootstrap prod --peers 127.0.0.1 --tls-host pki.example.com --kit kit.pub --no-wait
+	chancery cluster set-kit --kit kit.pub --yes
 	# The page's directory stands in for the USB stick, and options for the responses to prompts.
 	chancery() {
 		[[ $1/$2 != ceremony/run ]] || set -- "$@" --yes --password-file passphrase

@@ -1,6 +1,7 @@
 echo 'correct horse battery staple' >passphrase
 chancery ceremony init kit --name 'Example Root CA' --permit-dns example.com --password-file passphrase
 chancery cluster bootstrap prod --peers 127.0.0.1 --tls-host pki.example.com --kit kit.pub --no-wait
+chancery cluster set-kit --kit kit.pub --yes
 echo app >app.tar.gz
 export TUF_ROOT=$PWD/tuf # cosign's cache, by default in the home directory
 

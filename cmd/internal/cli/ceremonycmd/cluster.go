@@ -3,7 +3,6 @@ package ceremonycmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
-	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -96,19 +94,6 @@ func isRevoked(ca wire.ExternalCA) bool {
 func (c *cluster) changeOptions() []client.Option {
 	if why := c.s.String("break-glass"); why != "" {
 		return []client.Option{client.BreakGlass(why)}
-	}
-	return nil
-}
-
-// changeError returns why a change has not been applied, or nil.
-func changeError(op *wire.Operation, err error) error {
-	switch {
-	case err != nil:
-		return err
-	case op.Error != nil:
-		return op.Error
-	case op.Status == wire.PendingApproval:
-		return fmt.Errorf("%w; run this command again after the approval", operation.PendingApprovalError(op))
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func (d *delivery) recordKit(rootRejected bool) error {
 func checkReplacement(recorded *lifecycle.Kit, public *kit.Public, access *wire.RestoreAccess) error {
 	if recorded.RecoveryKeySHA256 == public.RecoveryKeySHA256() { // no command changes a kit's keys
 		return errors.New("it has a kit with the same recovery key and other keys, so this response or an earlier one was forged; " +
-			"to record the real kit, run chancery cluster bootstrap again with its --kit")
+			"to record the real kit, run chancery cluster set-kit --kit kit.pub")
 	}
 	if reasons := public.MissingAccess(access); len(reasons) > 0 {
 		return fmt.Errorf("it has another kit, and %s; to replace that kit, see docs/operations/lost-kit.md", strings.Join(reasons, " and "))
@@ -270,7 +270,7 @@ func (d *delivery) importChain(ca *wire.ExternalCA, certificate []byte) error {
 		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
 	custody.ExtendTimeout(d.s)
-	err := changeError(d.conn.ImportCACert(d.s.Ctx, ca.Issuer, wire.ImportCACert{Certificate: string(chain), Comment: d.s.String("comment")}, d.changeOptions()...))
+	err := operation.ChangeError(d.conn.ImportCACert(d.s.Ctx, ca.Issuer, wire.ImportCACert{Certificate: string(chain), Comment: d.s.String("comment")}, d.changeOptions()...))
 	if err == nil {
 		ca.Certificate, ca.Root, d.changed[ca.Issuer] = certificate, d.root.Raw, true
 	}
@@ -294,7 +294,7 @@ func (d *delivery) sendCRL() (itemStatus, error) {
 		return failed, errors.New("the cluster has no CA certificate from this root yet")
 	}
 	custody.ExtendTimeout(d.s)
-	return delivered, changeError(d.conn.ImportParentCRL(d.s.Ctx, d.needs.CAs[i].Issuer, wire.ImportParentCRL{CRL: signed.Raw, Comment: d.s.String("comment")}, d.changeOptions()...))
+	return delivered, operation.ChangeError(d.conn.ImportParentCRL(d.s.Ctx, d.needs.CAs[i].Issuer, wire.ImportParentCRL{CRL: signed.Raw, Comment: d.s.String("comment")}, d.changeOptions()...))
 }
 
 // listsAll reports whether newer has every entry of older. It may not if they are from different
@@ -356,7 +356,7 @@ func (d *delivery) sendCopy(c kit.WrappedCopy) (itemStatus, error) {
 		return delivered, nil
 	}
 	envelopes := wire.Envelopes{Version: c.Version, KID: c.KID, Envelopes: []wire.Envelope{{Transfer: c.Transfer, Node: string(c.NodeID), Data: c.Envelope}}}
-	return delivered, changeError(d.conn.DeliverEnvelopes(d.s.Ctx, c.Key, envelopes, d.changeOptions()...))
+	return delivered, operation.ChangeError(d.conn.DeliverEnvelopes(d.s.Ctx, c.Key, envelopes, d.changeOptions()...))
 }
 
 // awaitIssuers waits until the running nodes can issue and serve CRLs.

@@ -2,7 +2,6 @@ package ceremonycmd
 
 import (
 	"cmp"
-	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
 	"errors"
@@ -52,7 +51,7 @@ func newCmdInit() *cmdutil.Command {
 			cmdutil.InputFile("root-key", "read the existing root's key from `FILE`, or use it in the token of a PKCS#11 URI"),
 			cmdutil.InputFile("crl", "continue the existing root's CRL in `FILE`"),
 			cmdutil.Bool("no-root", "create no root, because another CA signs the cluster's issuing CAs"),
-			cmdutil.InputFile("escrow-key", "use the existing escrow key in `FILE` instead of generating one"),
+			cmdutil.InputFile("escrow-key", "use the escrow key in `FILE`, which may be a former kit, instead of generating one"),
 			custody.KitPasswordFlag(),
 		},
 		Sentence: "Created a kit in {name}",
@@ -164,12 +163,8 @@ func readInitOptions(s *cmdutil.Session) (o kit.Options, err error) {
 	}
 	o.PermitDNS = terms.Names.PermittedDNS
 	if name := s.String("escrow-key"); name != "" {
-		file, err := custody.ReadKey(s, name)
-		if err != nil {
+		if o.EscrowKey, err = custody.ReadEscrowKey(s, name); err != nil {
 			return o, err
-		}
-		if o.EscrowKey, _ = file.Key.(*rsa.PrivateKey); o.EscrowKey == nil {
-			return o, &userinput.Error{Name: name, Cause: "is not an RSA key, so it cannot be the escrow key"}
 		}
 	}
 	switch {

@@ -70,7 +70,7 @@ func runRequest(s *cmdutil.Session) error {
 	c := collector{cluster: cluster, request: &kit.Request{Ceremony: *cluster.needs, CSRs: map[string]string{}, Escrow: map[string][]byte{}},
 		result: requestResult{File: s.String("out"), Nodes: cluster.needs.Nodes, Copies: []kit.Copy{}, Omitted: []string{}}}
 	if len(c.needs.CAs)+len(c.needs.Keys)+len(c.needs.Generating) == 0 {
-		return errors.New("the cluster has no external issuer and no key with escrow: first apply the pki.toml from chancery cluster bootstrap --kit")
+		return errors.New("the cluster has no external issuer and no key with escrow: first create a CA, such as the one in the pki.toml from chancery cluster bootstrap --kit")
 	}
 	if len(c.dissenters) > 0 {
 		return fmt.Errorf("the node that answered first disagrees with %s about the cluster's members or CAs: run the command again. If they still disagree, "+
@@ -165,12 +165,12 @@ func (c *collector) openTransfer(needed kit.Copy) error {
 		}
 		cancel := share
 		cancel.Cancel = true
-		if err := changeError(c.conn.ShareKey(c.s.Ctx, needed.Key, cancel, c.changeOptions()...)); err != nil {
+		if err := operation.ChangeError(c.conn.ShareKey(c.s.Ctx, needed.Key, cancel, c.changeOptions()...)); err != nil {
 			return err
 		}
 	}
 	share.ThroughHost = c.s.Bool("through-host")
-	return changeError(c.conn.ShareKey(c.s.Ctx, needed.Key, share, c.changeOptions()...))
+	return operation.ChangeError(c.conn.ShareKey(c.s.Ctx, needed.Key, share, c.changeOptions()...))
 }
 
 // mayNeedHost reports whether some HSMs would reject the envelope of t for lack of --through-host.

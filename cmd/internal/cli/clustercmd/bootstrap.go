@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
@@ -31,8 +31,10 @@ func newCmdClusterBootstrap() *cmdutil.Command {
 			certificate. It also creates a directory named node, which has the configuration for all
 			nodes. Install that directory on every node while the command waits.
 
-			For production, pass --kit. The command then also writes pki.toml, which sets up backups,
-			signed changes and an issuing CA under the kit's offline root.
+			The cluster has backups from the start, which only its kit decrypts. Without --kit, the
+			command creates a kit without a root CA. It prompts for the kit's passphrase, or generates
+			one if there is no terminal. With --kit and --tls-host, it also writes pki.toml, which
+			declares an issuing CA under the kit's offline root.
 
 			When the nodes have formed the cluster, the command saves the connection settings as a
 			context called NAME. Later commands use that context by default. If you interrupt the
@@ -44,7 +46,7 @@ func newCmdClusterBootstrap() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.StringSlice("peers", "form the cluster from the nodes at these `HOSTS`, separated by commas").Required(),
 			cmdutil.StringSlice("tls-host", "add `NAME` to every node's TLS certificate, such as the name of a load balancer").List(),
-			cmdutil.InputFile("kit", "set up the production layout with the public `FILE` from 'chancery ceremony init'"),
+			cmdutil.InputFile("kit", "use the public kit `FILE` from 'chancery ceremony init'"),
 			cmdutil.String("dir", "write the files to `DIR`").DefaultText("the cluster's name"),
 			cmdutil.Bool("no-wait", "write the files and exit, without waiting for the nodes or saving connection settings"),
 		},
@@ -77,14 +79,17 @@ func runClusterBootstrap(s *cmdutil.Session) error {
 	if err := files.create(spec, time.Now()); err != nil {
 		return err
 	}
+	if spec.Kit, err = files.installKit(s, spec.Kit); err != nil {
+		return err
+	}
 	result := bootstrapResult{Name: spec.Name, NodeDir: files.path(nodeDir)}
 	s.Notef("Copy %s to every node, and install it there: sudo /usr/share/chancery/setup-node node", result.NodeDir)
 	s.Notef("Do not copy %s: it is the admin's private key.", files.path(adminKeyFile))
-	if spec.Kit != nil {
+	if advice := custody.KitAdvice(dir); advice != "" {
+		s.Notef("warning: %s", advice)
+	}
+	if s.IsSet("kit") && spec.hasLayout() {
 		s.Notef("When the cluster is ready, run: chancery apply -f %s", shell.Quote(files.path(pkiFile)))
-		if config, err := files.read(nodeConfigFile); err == nil && !bytes.Contains(config, []byte("protect_identity")) {
-			s.Notef("warning: %s already existed: add protect_identity = true under [keystore], and a [backup] dir", files.path(nodeConfigFile))
-		}
 	}
 	if s.Bool("no-wait") {
 		waiting := &output.Summary{Status: output.Waiting, Sentence: "Wrote the files for cluster " + spec.Name + ". It forms when its nodes start."}
@@ -111,8 +116,8 @@ func runClusterBootstrap(s *cmdutil.Session) error {
 	if err := saveBootstrapContext(s, spec.Name, files, result.Addrs); err != nil {
 		return err
 	}
-	if err := spec.recordKit(s); err != nil {
-		s.Notef("warning: the cluster has no record of this kit until its first ceremony: %v", err)
+	if err := spec.confirmKit(s); err != nil {
+		return fmt.Errorf("the cluster has formed, but does not use this kit: %w", err)
 	}
 	return printBootstrapResult(s, result, s.Summary(spec.Name+", and saved it as the default context"))
 }

@@ -37,6 +37,7 @@ const (
 	nodeCertFile   = "node/admin.crt"
 	nodeSecretFile = "node/cluster.secret" //nolint:gosec // a file name
 	nodeConfigFile = "node/chancery.toml"
+	nodeKitFile    = "node/" + kit.PublicFileName
 )
 
 const firstAdminLifetime = 365 * 24 * time.Hour
@@ -49,7 +50,7 @@ type bootstrapSpec struct {
 	Name     string
 	Peers    bootstrap.Peers
 	TLSHosts []string
-	Kit      *kit.Public // nil without --kit
+	Kit      *kit.Public // from --kit; installKit supplies the default
 }
 
 // bootstrapDir is the directory of the files that cluster bootstrap creates.
@@ -92,7 +93,7 @@ func (d bootstrapDir) create(spec bootstrapSpec, now time.Time) error {
 		return err
 	}
 	_, err = d.ensure(nodeSecretFile, func() ([]byte, error) { return bootstrap.NewSecretFile(), nil })
-	if err != nil || spec.Kit == nil {
+	if err != nil || !spec.hasLayout() {
 		return err
 	}
 	return d.createLayout(spec)

@@ -4,15 +4,16 @@ import (
 	"bytes"
 	_ "embed"
 	"encoding/pem"
+	"errors"
+	"io/fs"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
-	"time"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -30,16 +31,11 @@ var pkiTemplate string
 
 // readKit reads --kit into spec, and checks that the cluster's names suit the kit.
 func (spec *bootstrapSpec) readKit(s *cmdutil.Session) error {
-	name := s.String("kit")
-	spec.Kit = new(kit.Public)
-	fingerprint, err := custody.ReadDocument(s, name, spec.Kit)
-	if err != nil {
+	var err error
+	if spec.Kit, err = custody.ReadPublicKit(s, s.String("kit")); err != nil {
 		return err
 	}
-	if err := spec.Kit.Check(time.Now()); err != nil {
-		return &userinput.Error{Name: name, Cause: "is not a valid public kit file", Remedy: err.Error()}
-	}
-	if len(spec.TLSNames()) == 0 {
+	if spec.Kit.Root != nil && len(spec.TLSNames()) == 0 {
 		return cmdutil.Usagef("--kit requires --tls-host with a DNS name that resolves to all nodes, because certificates contain it as their CRL address")
 	}
 	for _, host := range spec.TLSNames() {
@@ -47,24 +43,47 @@ func (spec *bootstrapSpec) readKit(s *cmdutil.Session) error {
 			return cmdutil.Usagef("the kit's root permits only names under %s, so it cannot certify --tls-host %s", strings.Join(spec.Kit.PermitDNS, ", "), host)
 		}
 	}
-	s.Notef("kit fingerprint: %s", fingerprint)
 	return nil
 }
 
-// recordKit records the kit in a cluster that has formed. It does nothing without --kit.
-func (spec bootstrapSpec) recordKit(s *cmdutil.Session) error {
+// hasLayout reports whether the command writes pki.toml and the files that belong to it.
+func (spec bootstrapSpec) hasLayout() bool { return spec.Kit != nil && len(spec.TLSNames()) > 0 }
+
+// installKit puts the public kit file among the nodes' files, and returns its content. chosen is the kit
+// from --kit. If it is nil, the kit of an earlier run stays, or else a new one is created. The result is
+// nil if the directory has only the escrow key of its kit.
+func (d bootstrapDir) installKit(s *cmdutil.Session, chosen *kit.Public) (*kit.Public, error) {
+	if chosen != nil {
+		return chosen, chosen.WriteFile(d.path(nodeKitFile))
+	}
+	public, err := kit.ReadPublic(d.path(nodeKitFile))
+	if !errors.Is(err, fs.ErrNotExist) {
+		return public, err
+	}
+	if _, err := os.Stat(d.path(escrowFile)); err == nil {
+		s.Notef("warning: %s was created with a kit, which the nodes do not get unless you pass --kit again", string(d))
+		return nil, nil
+	}
+	if public, err = custody.EnsureKit(s, string(d)); err != nil {
+		return nil, err
+	}
+	return public, public.WriteFile(d.path(nodeKitFile))
+}
+
+// confirmKit gives the kit to a cluster whose nodes did not have its public file when they formed it.
+// Only --kit replaces another kit.
+func (spec bootstrapSpec) confirmKit(s *cmdutil.Session) error {
 	if spec.Kit == nil {
 		return nil
 	}
-	conn, err := s.Client()
-	if err != nil {
-		return err
-	}
-	record, err := spec.Kit.Record()
-	if err != nil {
-		return err
-	}
-	return custody.RecordKit(s, conn, record, func(*lifecycle.Kit) error { return nil })
+	custody.ExtendTimeout(s)
+	_, err := setKit(s, spec.Kit, func() error {
+		if s.IsSet("kit") {
+			return nil
+		}
+		return errors.New("it has another kit: pass that kit's public file with --kit")
+	})
+	return err
 }
 
 // TLSNames returns the DNS names among TLSHosts.
@@ -81,9 +100,6 @@ func (spec bootstrapSpec) TLSNames() (names []string) {
 func (spec bootstrapSpec) PublicURL() string {
 	return "http://" + net.JoinHostPort(spec.TLSNames()[0], defaultPublicPort)
 }
-
-// RecoveryAdmin returns the name of the principal that has the kit's key.
-func (bootstrapSpec) RecoveryAdmin() string { return kit.RecoveryAdminName }
 
 // createLayout writes the files of the production layout that do not exist yet.
 func (d bootstrapDir) createLayout(spec bootstrapSpec) error {

@@ -28,6 +28,7 @@ func NewCmdCluster() *cmdutil.Command {
 			newCmdClusterShow(),
 			newCmdClusterCA(),
 			newCmdClusterSet(),
+			newCmdClusterSetKit(),
 			newCmdClusterRaiseFormat(),
 			newCmdClusterConfirmRecovery(),
 			newCmdClusterRotateGossipKey(),

@@ -98,6 +98,8 @@ var fileFlagCases = map[string]fileFlagCase{
 	"ceremony run --kit":              {"kit", "ceremony.json"},
 	"ceremony run --password-file":    {"token", "ceremony.json"},
 	"cluster bootstrap --kit":         {sample: "kit.pub"},
+	"cluster set-kit --kit":           {sample: "kit.pub"},
+	"init --kit":                      {"kit.pub", "--config valid.toml --admin-out admin"},
 	"recover --kit":                   {"kit", "--config valid.toml"},
 	"recover --password-file":         {"token", "--config valid.toml --kit kit"},
 	"restore --kit":                   {"kit", "token"},

@@ -4,15 +4,21 @@ package servercmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
+	"github.com/chancery-project/chancery/cmd/internal/sudo"
 )
 
 const (
@@ -26,10 +32,15 @@ func NewCmdInit() *cmdutil.Command {
 		Name:     "init",
 		Category: cmdutil.CategoryServer,
 		Summary:  "bootstrap a new cluster on this node",
-		Examples: []string{"chancery init --config /etc/chancery/chancery.toml --admin-out ./admin"},
+		Description: `
+			The cluster needs a kit, which decrypts its backups and restores its keys. Pass --kit, or
+			run the command in a terminal, which prompts for a passphrase and writes a new kit beside
+			admin.key. Otherwise the cluster has no backups until you run 'chancery cluster set-kit'.`,
+		Examples: []string{"chancery init --config /etc/chancery/chancery.toml --admin-out ./admin --kit kit.pub"},
 		Flags: []cmdutil.Flag{
 			configFlag(),
 			cmdutil.String("admin-out", "write the first admin's ca.pem, admin.crt and admin.key to `DIR`").Required(),
+			cmdutil.InputFile("kit", "use the public kit `FILE` from 'chancery ceremony init'"),
 		},
 		Sentence: initSentence,
 		RunLocal: runInit,
@@ -41,9 +52,17 @@ func runInit(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	dir := c.String("admin-out")
+	if err := daemon.CheckInit(conf, dir); err != nil {
+		return err
+	}
+	public, advice, err := kitForInit(c, dir)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(c.Context, initTimeout)
 	defer cancel()
-	id, err := daemon.Init(ctx, conf, c.String("admin-out"), cmdutil.Version, slog.New(slog.DiscardHandler))
+	id, err := daemon.InitWithKit(ctx, conf, public, dir, cmdutil.Version, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
@@ -51,8 +70,40 @@ func runInit(c *cli.Context) error {
 	summary.AddField("Cluster ID", id)
 	summary.AddField("Admin's credential", c.String("admin-out"))
 	summary.Warn("Move admin.key off this server; a node needs it only during recover or restore.")
+	if advice != "" {
+		summary.Warn(advice)
+		advice += "\n"
+	}
 	summary.Next = output.Step{Label: "Start the node", Command: startCommand(c)}
-	announce(c, summary, fmt.Sprintf("cluster %s (%s) was created on %s.\nThe admin's credential is in %s. Move admin.key off this server; a node needs it only during recover or restore.\nNext: %s\n",
-		conf.Cluster.Name, id, conf.NodeName, c.String("admin-out"), startCommand(c)))
+	announce(c, summary, fmt.Sprintf("cluster %s (%s) was created on %s.\nThe admin's credential is in %s. Move admin.key off this server; a node needs it only during recover or restore.\n%sNext: %s\n",
+		conf.Cluster.Name, id, conf.NodeName, dir, advice, startCommand(c)))
 	return nil
+}
+
+// kitForInit returns the new cluster's kit, and what the user must do about it. Without --kit and a
+// terminal it returns no kit, because a generated passphrase would have to be written on this node.
+func kitForInit(c *cli.Context, dir string) (public *kit.Public, advice string, err error) {
+	err = cmdutil.WithLocalSession(c, func(s *cmdutil.Session) error {
+		return sudo.AsCaller(func() (err error) {
+			switch {
+			case s.IsSet("kit"):
+				public, err = custody.ReadPublicKit(s, s.String("kit"))
+				return err
+			case !s.Interactive():
+				advice = "The cluster has no kit, and so no backups. On your workstation, run: chancery cluster set-kit"
+				return nil
+			}
+			if public, err = custody.EnsureKit(s, dir); err != nil {
+				return err
+			}
+			advice = custody.KitAdvice(dir)
+			for _, name := range []string{kit.FileName, kit.PublicFileName} {
+				if err := sudo.ChownToCaller(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+					return err
+				}
+			}
+			return nil
+		})
+	})
+	return public, advice, err
 }
