@@ -22,6 +22,7 @@ func TestSetupNodeRejectsBadInput(t *testing.T) {
 	for want, args := range map[string][]string{
 		"--softhsm":                     nil,
 		"admin's private key":           {dirWith("admin.key", "admin.crt")},
+		"move it offline":               {dirWith("chancery.toml", "cluster.secret", "admin.crt", "kit.passphrase")},
 		"cluster.secret does not exist": {dirWith("chancery.toml")},
 		"--host must be":                {"--host", `a"b`, node},
 		"--region must be":              {"--region", "a\nb", node},

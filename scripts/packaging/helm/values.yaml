@@ -11,13 +11,10 @@ imagePullSecrets: []
 # Each key becomes a file in /run/secrets/chancery:
 #   cluster.secret  from `chancery cluster bootstrap`; the first pods authenticate each other with it
 #   admin.crt       from the same command; the first admin's certificate
+#   kit.pub         from the same command; the public part of the kit, to which backups are encrypted
 #   seal.key        for the soft driver: the output of `chancery keystore create-key-file`
 #   pin             for the pkcs11 driver: the token's PIN
 existingSecret: ""
-
-# Configure the nodes for the production layout. This turns on keystore.protect_identity. Unless the
-# driver is pkcs11, it also stores each node's rollback guard on its backup volume.
-production: false
 
 # The number of pods. Before you lower it, run `chancery node remove` for each pod that will stop.
 replicas: 3
@@ -93,8 +90,7 @@ persistence:
   size: 10Gi
   storageClass: ""
 
-# Each pod's second volume, for encrypted backups. Nodes write backups once the cluster has the
-# setting `backup`, which the production layout's pki.toml contains.
+# Each pod's second volume, for encrypted backups and the node's rollback guard.
 backups:
   enabled: true
   size: 10Gi

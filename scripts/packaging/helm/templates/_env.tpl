@@ -50,12 +50,6 @@ CHANCERY_BACKUP_DIR: /var/backups/chancery
 {{- end }}
 
 {{- $keystore := .Values.keystore }}
-{{- if and .Values.production (not (hasKey $keystore "protect_identity")) }}
-CHANCERY_KEYSTORE_PROTECT_IDENTITY: "true"
-{{- end }}
-{{- with include "chancery.guardDir" . }}
-CHANCERY_GUARD: file:{{ . }}
-{{- end }}
 {{- if and (eq $keystore.driver "soft") (not $keystore.key_file) (not $keystore.passphrase_file) }}
 CHANCERY_KEYSTORE_KEY_FILE: {{ $secrets }}/seal.key
 {{- else if and (eq $keystore.driver "pkcs11") (not $keystore.pin_file) }}

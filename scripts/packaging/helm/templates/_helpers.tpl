@@ -39,13 +39,6 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ $repository }}:{{ kindIs "string" $tag | ternary $tag (int64 $tag) }}
 {{- end }}
 
-{{/* The directory of the rollback guard. It is empty if the chart leaves the guard to the node. */}}
-{{- define "chancery.guardDir" -}}
-{{- if and .Values.production (ne .Values.keystore.driver "pkcs11") -}}
-/var/lib/chancery-guard
-{{- end -}}
-{{- end }}
-
 {{/* Not empty if the pods serve Vault's clients. With --reuse-values, the section may be missing. */}}
 {{- define "chancery.vault" -}}
 {{- if (.Values.vault).enabled }}true{{ end -}}

@@ -2,9 +2,6 @@
 {{- if and .Release.IsInstall (lt (int .Values.replicas) (int .Values.bootstrapReplicas)) }}
 {{- fail "replicas must be at least bootstrapReplicas, because bootstrapping waits for all of those pods" }}
 {{- end }}
-{{- if and .Values.production (not .Values.backups.enabled) }}
-{{- fail "production requires backups.enabled" }}
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -121,9 +118,8 @@ spec:
             - {name: data, mountPath: /var/lib/chancery}
             {{- if .Values.backups.enabled }}
             - {name: backups, mountPath: /var/backups/chancery}
-            {{- end }}
-            {{- with include "chancery.guardDir" . }}
-            - {name: backups, mountPath: {{ . }}, subPath: guard}
+            # The node stores its rollback guard here, unless its HSM can hold it.
+            - {name: backups, mountPath: /var/lib/chancery-guard, subPath: guard}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
