@@ -1,15 +1,5 @@
 lead=(chancery --context ./pay-lead.context)
 
-# Unlike that of make dev, the pages' cluster requires signed changes. So the lead gets an SSH key,
-# as the page says for production.
-give_lead_a_key() {
-	ssh-keygen -q -t ed25519 -N '' -f lead
-	sed -i '/^kind/a ssh_keys = ["lead.pub"]' pay.toml
-	export SSH_AUTH_SOCK=$PWD/agent
-	ssh-agent -D -a agent >/dev/null &
-	eventually ssh-add -q lead
-}
-
 check_boundaries() {
 	refused 'none of the roles' "${lead[@]}" key create payroll --purpose token --owner pay@example.com --reason test
 	refused operator "${lead[@]}" principal add pay-ops --role operator:pay-receipts
