@@ -57,6 +57,9 @@ func TokenRenewals(v *state.View, tokens []*lifecycle.Token, now lifecycle.Insta
 		if t.ExpiresAt <= t.Created.At.Add(lifecycle.Day) { // it is for one job, and is no longer listed by then
 			r.LateAt = t.ExpiresAt
 		}
+		if v.GetsTokenKey(t.Principal) { // a token that is printed has no signing key
+			r.Action += " --out FILE"
+		}
 		if v.Consumer(t.Principal) != nil {
 			r.Action = "chancery consumer register " + t.Principal + " --again --out FILE"
 		}
