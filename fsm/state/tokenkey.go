@@ -97,7 +97,8 @@ func (x *tx) endTokenKeys(principal string) {
 // HasPermanentSigningAdmin reports whether an admin of all keys can sign changes with an SSH key or a client
 // certificate. The keys of tokens do not count, because they expire.
 func (v *View) HasPermanentSigningAdmin() bool {
-	return slices.ContainsFunc(v.Principals(), v.tx().isUsableSigningAdmin)
+	x := v.tx()
+	return x.hasSigningAdmin(x.offlineAdmin())
 }
 
 // checkAdminTokenKeyRemains rejects an entry that takes away the best token key of the admins, if they
@@ -110,7 +111,7 @@ func (x *tx) checkAdminTokenKeyRemains(before rows, body command.Body) Outcome {
 		return Outcome{}
 	}
 	after := rows{x.freeze()}
-	if after.adminTokenKeysEnd(x.now()) >= before.adminTokenKeysEnd(x.now()) || slices.ContainsFunc(x.view().Principals(), x.isUsableSigningAdmin) {
+	if after.adminTokenKeysEnd(x.now()) >= before.adminTokenKeysEnd(x.now()) || x.hasSigningAdmin(x.offlineAdmin()) {
 		return Outcome{}
 	}
 	return refuse(IllegalTransition, "", "this is the last admin of all keys who can sign changes, and the change could lock it out: "+
