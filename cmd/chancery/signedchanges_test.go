@@ -7,3 +7,7 @@ import "testing"
 func TestSignedChanges(t *testing.T) {
 	liveStories(t, "testdata/signedchanges")
 }
+
+func TestTokenKeys(t *testing.T) {
+	liveStories(t, "testdata/tokenkeys")
+}
