@@ -151,6 +151,7 @@ var fieldTable = []struct {
 	{lifecycle.Claim{}, derivedField, "Name Value Has"},
 	{command.RevokePrincipal{}, onlyNarrows, "Name"},
 	{command.AddToken{}, unsignedToken, "ID Principal Hash Label ExpiresAt"},
+	{command.AddToken{}, callerSigned, "SigningKey"},
 	{command.RevokeToken{}, onlyNarrows, "ID"},
 	{command.CollectTokens{}, derivedField, "IDs"},
 	{command.RevokeSources{}, onlyNarrows, "Sources"},
