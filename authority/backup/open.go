@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -24,18 +25,14 @@ type Info struct {
 	Epoch        uint64
 	Index        uint64            // last entry
 	Clock        lifecycle.Instant // its time
-	Node         string            // that wrote the backup; "" for a file of `chancery snapshot save`
+	Node         string            // that wrote the backup; "" if it is not signed
 	Format       uint64
 	Keys         int
 	Certificates uint64
 	SizeBytes    int64 // of the snapshot
 	Encrypted    bool
 	Signer       *x509.Certificate // of the node that has signed the backup, not verified; nil = nobody has
-	Written      lifecycle.Instant // when the node wrote it; 0 for a plain snapshot
-
-	// ChecksumsOnly means that the rows have a newer format. Name, Keys and Certificates are then unknown, and
-	// the signature proves only the header, because the rows were not compared with its digest.
-	ChecksumsOnly bool
+	Written      lifecycle.Instant // when the node wrote it; 0 if it is not signed
 }
 
 // Check refuses a backup of another cluster.
@@ -56,6 +53,7 @@ type Backup struct {
 	identities []age.Identity
 	note       Note
 	content    io.Reader
+	plainSize  int64 // of the snapshot in a plain file, without the note
 }
 
 // First bytes of the files that Open knows.
@@ -70,16 +68,7 @@ var errNoIdentity = errors.New("the backup is encrypted: name the file with the 
 // Open reads a whole backup, or a file of `chancery snapshot save`, and verifies it. identity
 // is the file with the private key of one of the recipients: age's own, or an Ed25519 or RSA
 // key of SSH. It is nil for a plain file.
-func Open(path string, identity io.Reader) (*Backup, error) {
-	return openFile(path, identity, false)
-}
-
-// OpenAnyFormat is like Open, but also accepts a newer state format. See Info.ChecksumsOnly.
-func OpenAnyFormat(path string, identity io.Reader) (*Backup, error) {
-	return openFile(path, identity, true)
-}
-
-func openFile(path string, identity io.Reader, allowNewer bool) (b *Backup, err error) {
+func Open(path string, identity io.Reader) (b *Backup, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, userinput.Unopened(path, err)
@@ -94,17 +83,7 @@ func openFile(path string, identity io.Reader, allowNewer bool) (b *Backup, err 
 	if err := b.recognise(identity); err != nil {
 		return b, err
 	}
-	err = b.inspect(snapshot.Inspect)
-	if allowNewer && errors.Is(err, snapshot.ErrNewer) {
-		b.ChecksumsOnly = true
-		err = b.inspect(inspectChecksums)
-	}
-	return b, err
-}
-
-func inspectChecksums(r io.Reader) (snapshot.Info, error) {
-	h, err := snapshot.VerifyChecksums(r)
-	return snapshot.Info{Header: h, Cluster: lifecycle.Cluster{ID: h.ClusterID}}, err
+	return b, b.inspect()
 }
 
 // Close closes the file.
@@ -122,7 +101,11 @@ func (b *Backup) recognise(identity io.Reader) error {
 	case n == 0:
 		return errors.New("the file is empty")
 	case bytes.HasPrefix(head, []byte(snapshotMagic)):
-		return nil
+		size, err := b.file.Seek(0, io.SeekEnd)
+		if err == nil {
+			b.note, b.plainSize, err = readSavedNote(b.file, size)
+		}
+		return err
 	case !bytes.HasPrefix(head, []byte(ageMagic)) && !bytes.HasPrefix(head, []byte(armorMagic)):
 		return errors.New("this is neither a backup nor a snapshot of Chancery")
 	case identity == nil:
@@ -144,8 +127,8 @@ func (b *Backup) Seek(offset int64, whence int) (int64, error) {
 	if _, err := b.file.Seek(0, io.SeekStart); err != nil {
 		return 0, fmt.Errorf("read the backup: %w", err)
 	}
-	b.content = b.file
 	if !b.Encrypted {
+		b.content = io.LimitReader(b.file, b.plainSize)
 		return 0, nil
 	}
 	note, r, err := decrypt(b.file, b.identities)
@@ -223,12 +206,15 @@ func (c *counter) Read(p []byte) (int, error) {
 }
 
 // inspect reads everything once, and so verifies the sums in it.
-func (b *Backup) inspect(read func(io.Reader) (snapshot.Info, error)) error {
+func (b *Backup) inspect() error {
 	if _, err := b.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	count := &counter{r: b.content}
-	s, err := read(count)
+	count, sum := &counter{r: b.content}, sha256.New()
+	if !b.Encrypted {
+		count.r = io.TeeReader(b.content, sum)
+	}
+	s, err := snapshot.Inspect(count)
 	if err != nil {
 		return err
 	}
@@ -238,7 +224,12 @@ func (b *Backup) inspect(read func(io.Reader) (snapshot.Info, error)) error {
 	h := s.Header
 	b.Cluster, b.Name, b.Epoch, b.Index, b.Clock, b.Format = h.ClusterID, s.Cluster.Name, h.Epoch, h.Index, h.Clock, h.Format
 	b.Keys, b.SizeBytes, b.Node, b.Written = len(s.Keys), count.n, b.note.Node, b.note.At
-	if b.Signer, err = b.note.signer(h.Position(), h.Digest); err != nil {
+	if b.Encrypted {
+		b.Signer, err = b.note.signer(h.Position(), h.Digest)
+	} else {
+		b.Signer, err = b.note.signerOf(savedOrigin(b.note, sum.Sum(nil)))
+	}
+	if err != nil {
 		return err
 	}
 	for _, t := range s.Tables {

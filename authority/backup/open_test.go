@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/pem"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -239,13 +240,8 @@ func TestOpenEncryptedBackupOfNewerFormat(t *testing.T) {
 	newer.Format = command.MaxFormat + 1
 	content := emptySnapshot(newer)
 	whole := seal(content)
-	b, err := OpenAnyFormat(file(t, whole), strings.NewReader(n.identity))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer b.Close()
-	if !b.ChecksumsOnly || b.Signer == nil {
-		t.Errorf("got %+v, want a signer and ChecksumsOnly", b.Info)
+	if _, err := Open(file(t, whole), strings.NewReader(n.identity)); !errors.Is(err, snapshot.ErrNewer) {
+		t.Errorf("got %v, want ErrNewer", err)
 	}
 
 	damaged := bytes.Clone(whole)
@@ -258,7 +254,7 @@ func TestOpenEncryptedBackupOfNewerFormat(t *testing.T) {
 		"another digest":               seal(emptySnapshot(newer)),
 		"missing rows in known format": seal(emptySnapshot(header)),
 	} {
-		if _, err := OpenAnyFormat(file(t, bad), strings.NewReader(n.identity)); err == nil {
+		if _, err := Open(file(t, bad), strings.NewReader(n.identity)); err == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"crypto"
-	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
@@ -10,7 +9,6 @@ import (
 	"fmt"
 
 	"github.com/chancery-project/chancery/fsm/state"
-	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Whoever knows the recipients can encrypt a state of his own making, with himself as an
@@ -42,16 +40,6 @@ var errOrigin = errors.New("the signature of the backup is not for the state in 
 // signer returns the certificate of the node that has signed a state, nil for one without a
 // signature. The certificate itself is not verified.
 func (n *Note) signer(at state.Position, digest [32]byte) (*x509.Certificate, error) {
-	if n.Signature == nil {
-		return nil, nil
-	}
-	cert, err := userinput.ParseCertificate(n.Signer)
-	if err != nil {
-		return nil, errOrigin
-	}
-	key, is := cert.PublicKey.(*ecdsa.PublicKey)
-	if sum := sha256.Sum256(origin(*n, at, digest)); !is || !ecdsa.VerifyASN1(key, sum[:], n.Signature) {
-		return nil, errOrigin
-	}
-	return cert, nil
+	sum := sha256.Sum256(origin(*n, at, digest))
+	return n.signerOf(sum[:])
 }

@@ -48,7 +48,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 		Connected:        newConnectedNodes(d.node.NodeID(), d.node.View, peers).addrs,
 		ReadUnregistered: d.readUnregistered,
 		HoldFormat:       d.config.HoldFormat,
-		PublicURL:        d.publicURL(), TLSHosts: d.config.TLS.Hosts, Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Deprecated: d.collectDeprecated, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.node.WriteSnapshot, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify, IsNode: d.isMember,
+		PublicURL:        d.publicURL(), TLSHosts: d.config.TLS.Hosts, Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Deprecated: d.collectDeprecated, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.writeSignedSnapshot, CopyArchive: d.archive.Copy, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify, IsNode: d.isMember,
 		Inventory: d.provision.State, Members: d.members, CRLs: d.crls, LostEntries: caller{d.client},
 		Limits: api.Limits{PerPrincipal: rate(d.config.Limits.RequestsPerSecond), Server: limits}})
 	d.caches.add(d.api.Drop)

@@ -22,6 +22,8 @@ type Info struct {
 	Cluster lifecycle.Cluster
 	Tables  []TableInfo // tables with rows, in the order of state.Tables
 	Keys    []lifecycle.Key
+
+	Archives []*lifecycle.Archive // the files whose rows are no longer in the snapshot
 }
 
 // Inspect reads and verifies a whole snapshot. Info is complete only if the error is nil.
@@ -45,6 +47,15 @@ func Inspect(r io.Reader) (Info, error) {
 				return fmt.Errorf("%w: %w", ErrDamaged, err)
 			}
 			info.Keys = append(info.Keys, k)
+		}
+		if state.IsArchiveFileRow(t, key) {
+			a := new(lifecycle.Archive)
+			if err := command.Unmarshal(row, a); err != nil {
+				return fmt.Errorf("%w: %w", ErrDamaged, err)
+			}
+			if a.Stage == lifecycle.ArchiveOnDisk {
+				info.Archives = append(info.Archives, a)
+			}
 		}
 		return nil
 	})

@@ -103,6 +103,8 @@ type Config struct {
 	LostEntries authority.LostEntries
 	// Snapshot streams a snapshot of the state.
 	Snapshot func(ctx context.Context, w io.Writer) error
+	// CopyArchive verifies an archive file and writes it to w.
+	CopyArchive func(w io.Writer, a *lifecycle.Archive) error
 	// Certify makes a certificate for a principal's public key; nil = this node cannot.
 	Certify func(principal string, public crypto.PublicKey) (*x509.Certificate, error)
 	// IsNode reports whether a client certificate is that of a cluster member; nil = none is.

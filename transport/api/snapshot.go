@@ -2,17 +2,20 @@ package api
 
 import (
 	"fmt"
+	"io"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/requesttime"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func init() {
-	declare(reading[nothing]("snapshot.save", wire.PathSnapshot, "A snapshot of the state", (*call).saveSnapshot).sends(wire.TypeBinary))
+	declare(reading[nothing]("snapshot.save", wire.PathSnapshot, "A signed snapshot of the state, or one of its archive files", (*call).saveSnapshot, wire.QueryArchive).sends(wire.TypeBinary))
 }
 
 // saveSnapshot streams a snapshot. If the stream breaks, the reader notices that the hash at
@@ -21,10 +24,18 @@ func (c *call) saveSnapshot() (any, error) {
 	if c.Snapshot == nil {
 		return nil, wire.Errorf(wire.NotAvailable, "this node cannot stream a snapshot")
 	}
+	write := func(w io.Writer) error { return c.Snapshot(c.r.Context(), w) }
+	if c.query.Has(wire.QueryArchive) {
+		file, err := c.archiveFile(c.query.Get(wire.QueryArchive))
+		if err != nil {
+			return nil, err
+		}
+		write = func(w io.Writer) error { return c.CopyArchive(w, file) }
+	}
 	defer requesttime.Begin(c.r.Context(), requesttime.Excluded).End() // a download
 	w := &patientWriter{c: c, control: http.NewResponseController(c.w)}
 	waited := time.AfterFunc(headersAfter, w.promise)
-	err := c.Snapshot(c.r.Context(), w)
+	err := write(w)
 	waited.Stop()
 	began := w.end()
 	if err != nil && began {
@@ -35,6 +46,19 @@ func (c *call) saveSnapshot() (any, error) {
 		err = fmt.Errorf("stream a snapshot: it is empty")
 	}
 	return nil, err
+}
+
+// archiveFile finds an archive file in the state by its name.
+func (c *call) archiveFile(name string) (*lifecycle.Archive, error) {
+	files, err := c.snap.View.Archives()
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(files, func(a *lifecycle.Archive) bool { return a.FileName() == name })
+	if i < 0 || c.CopyArchive == nil {
+		return nil, wire.Errorf(wire.NotFound, "this node has no archive file %q", name)
+	}
+	return files[i], nil
 }
 
 // headersAfter is how long a snapshot may take before its headers are sent. A client that

@@ -45,7 +45,7 @@ func runSnapshotInspect(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	v := snapshotView(s.Arg(0), info, false)
+	v := snapshotView(s.Arg(0), info, false, nil)
 	v.Summary = &output.Summary{Status: output.Done, Sentence: "The snapshot " + s.Arg(0) + " is valid."}
 	v.Summary.AddField("Cluster", info.Header.ClusterID)
 	v.Summary.AddField("Taken", output.Time(wire.Time(info.Header.Clock)))
@@ -56,9 +56,12 @@ func runSnapshotInspect(s *cmdutil.Session) error {
 
 func newCmdSnapshotSave() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "save",
-		Args:     "FILE",
-		Summary:  "download a snapshot to a new file and verify it",
+		Name:    "save",
+		Args:    "FILE",
+		Summary: "download a snapshot to a new file and verify it",
+		Description: `
+			The node signs the snapshot, so that restore can verify it. If the cluster has archived old
+			events or certificates, the command saves them in the directory FILE-archive. Keep it beside FILE.`,
 		Examples: []string{"chancery snapshot save chancery.snap"},
 		Sentence: "Saved a snapshot to {name}",
 		Run:      saveSnapshot,
@@ -86,13 +89,17 @@ func saveSnapshot(s *cmdutil.Session) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("store the snapshot: %w; %s is incomplete", err, name)
 	}
-	info, checksumsOnly, err := verifySnapshot(s, name, true)
+	info, newer, err := verifySnapshot(s, name, true)
 	if err != nil {
 		return err
 	}
-	v := snapshotView(name, info, checksumsOnly)
+	archived := saveArchive(s, name, info.Archives)
+	v := snapshotView(name, info, newer, archived)
 	v.Summary = s.Summary(name)
-	if checksumsOnly {
+	if archived != nil {
+		v.Summary.AddField("Archive", archived.Dir)
+	}
+	if incomplete := archived != nil && len(archived.Missing) > 0; newer || incomplete {
 		v.Summary.Status = output.Warning
 	} else {
 		v.Summary.AddSentence("It is valid, and has " + output.Count(len(info.Keys), "key") + ".")
@@ -102,7 +109,7 @@ func saveSnapshot(s *cmdutil.Session) error {
 
 // verifySnapshot verifies and describes a file. With allowNewer, the checksums suffice for a state
 // format that this binary does not know.
-func verifySnapshot(s *cmdutil.Session, name string, allowNewer bool) (info snapshot.Info, checksumsOnly bool, err error) {
+func verifySnapshot(s *cmdutil.Session, name string, allowNewer bool) (info snapshot.Info, newer bool, err error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return info, false, fmt.Errorf("open the snapshot: %w", err)
@@ -113,7 +120,7 @@ func verifySnapshot(s *cmdutil.Session, name string, allowNewer bool) (info snap
 		progress.SetTotal(stat.Size())
 	}
 	info, err = snapshot.Inspect(io.TeeReader(f, progress))
-	newer := allowNewer && errors.Is(err, snapshot.ErrNewer)
+	newer = allowNewer && errors.Is(err, snapshot.ErrNewer)
 	if newer {
 		if _, err = f.Seek(0, io.SeekStart); err == nil {
 			info.Header, err = snapshot.VerifyChecksums(io.TeeReader(f, progress))
@@ -140,7 +147,7 @@ type contents struct {
 	Keys     []string      `json:"keys"`
 	Position wire.Position `json:"position"`
 
-	ChecksumsOnly bool `json:"checksums_only,omitempty"` // the rows were not interpreted, so Tables and Keys are empty
+	Archive *savedArchive `json:"archive,omitempty"`
 }
 
 type tableCount struct {
@@ -149,13 +156,13 @@ type tableCount struct {
 	SizeBytes int64  `json:"size_bytes"`
 }
 
-func snapshotView(name string, info snapshot.Info, checksumsOnly bool) output.View {
+func snapshotView(name string, info snapshot.Info, newer bool, archived *savedArchive) output.View {
 	h := info.Header
 	c := contents{File: name, Cluster: h.ClusterID, Format: h.Format, ClockAt: wire.Time(h.Clock), Digest: h.Digest[:], Tables: []tableCount{}, Keys: []string{},
-		Position: wire.Position{Epoch: h.Epoch, Index: h.Index, LogSize: h.LogSize, LogRoot: h.LogRoot[:]}, ChecksumsOnly: checksumsOnly}
+		Position: wire.Position{Epoch: h.Epoch, Index: h.Index, LogSize: h.LogSize, LogRoot: h.LogRoot[:]}, Archive: archived}
 	v := output.View{Names: []string{name}}
 	v.AddField("snapshot", name)
-	if checksumsOnly {
+	if newer {
 		v.AddField("check", "checksums only")
 	} else {
 		v.AddField("check", "ok")
@@ -167,6 +174,9 @@ func snapshotView(name string, info snapshot.Info, checksumsOnly bool) output.Vi
 	v.AddField("log root", base64.StdEncoding.EncodeToString(h.LogRoot[:]))
 	v.AddField("state digest", hex.EncodeToString(h.Digest[:]))
 	v.AddField("clock", output.Time(c.ClockAt))
+	if archived != nil {
+		v.AddField("archive", fmt.Sprintf("%d of %d files, in %s", archived.Files, len(info.Archives), archived.Dir))
+	}
 	for _, t := range info.Tables {
 		c.Tables = append(c.Tables, tableCount{string(t.Table), t.Rows, t.SizeBytes})
 		v.AddField("table "+string(t.Table), fmt.Sprintf("%d rows, %d bytes", t.Rows, t.SizeBytes))

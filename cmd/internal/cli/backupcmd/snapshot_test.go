@@ -39,15 +39,15 @@ func TestSaveSnapshotOfNewerFormat(t *testing.T) {
 		want string
 	}{
 		{"snapshot save a.snap", whole, 0, "warning: only the checksums"},
-		{"snapshot save b.snap -o json", whole, 0, `"checksums_only": true`},
+		{"snapshot save b.snap -o json", whole, 0, "warning: only the checksums"},
 		{"snapshot inspect a.snap", nil, 5, "upgrade this binary"},
 		{"snapshot save truncated.snap", whole[:len(whole)-1], 5, "not a valid snapshot"},
 		{"snapshot save damaged.snap", bytes.Replace(whole, []byte("keyrow"), []byte("keyRow"), 1), 5, "not a valid snapshot"},
-		{"restore a.snap --check", nil, 0, "contents were NOT VERIFIED"},
-		{"restore a.snap --check -o json", nil, 0, `"checksums_only": true`},
+		{"restore a.snap --check", nil, 5, "upgrade this binary"},
+		{"restore a.snap --check --unverified", nil, 2, "cannot be used together"},
 		{"restore a.snap --plan", nil, 5, "upgrade this binary"},
-		{"restore truncated.snap --check", nil, 5, "cut short"},
-		{"restore damaged.snap --check", nil, 5, "SHA-256"},
+		{"restore truncated.snap --check", nil, 5, "upgrade this binary"},
+		{"restore damaged.snap --check", nil, 5, "upgrade this binary"},
 	} {
 		got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(c.body) }, c.line)
 		if got.Code != c.code || !strings.Contains(got.Stdout+got.Stderr, c.want) {

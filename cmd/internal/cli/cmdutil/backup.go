@@ -31,15 +31,6 @@ func (s *Session) SetIdentity(identity []byte) { s.identity = identity }
 
 // OpenBackup opens a backup with the identity of --identity.
 func (s *Session) OpenBackup(name string) (*backup.Backup, error) {
-	return s.openBackup(name, backup.Open)
-}
-
-// OpenBackupOfAnyFormat is like OpenBackup, but uses backup.OpenAnyFormat.
-func (s *Session) OpenBackupOfAnyFormat(name string) (*backup.Backup, error) {
-	return s.openBackup(name, backup.OpenAnyFormat)
-}
-
-func (s *Session) openBackup(name string, open func(string, io.Reader) (*backup.Backup, error)) (*backup.Backup, error) {
 	identity, err := s.Identity()
 	if errors.Is(err, userinput.ErrEmpty) {
 		return nil, CheckFailedf("%v", err)
@@ -47,7 +38,7 @@ func (s *Session) openBackup(name string, open func(string, io.Reader) (*backup.
 		return nil, err
 	}
 	progress := s.StartProgress("verifying the backup")
-	b, err := open(name, identity)
+	b, err := backup.Open(name, identity)
 	progress.Stop()
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission):

@@ -64,74 +64,57 @@ type checkedBackup struct {
 	Format       uint64    `json:"format"`
 	Node         string    `json:"node,omitempty"`
 	Origin       string    `json:"origin"`
-	Warning      string    `json:"warning,omitempty"`
 	Encrypted    bool      `json:"encrypted"`
 	Keys         int       `json:"keys"`
 	Certificates uint64    `json:"certificates"`
 	SizeBytes    int64     `json:"size_bytes"`
-
-	ChecksumsOnly bool `json:"checksums_only,omitempty"` // Cluster, Keys and Certificates are unknown
 }
 
-// origin describes who wrote a backup, with a warning unless that is verified. It fails if the CA
-// bundle does not know that node, because a forged backup can contain any admin.
-func origin(s *cmdutil.Session, i backup.Info) (writer, warning string, err error) {
-	const risk = "A forged backup can add admins and undo revocations."
-	const unverified = "the backup's signer was NOT VERIFIED. " + risk
+// origin describes the node that has signed a backup. It fails unless the CA bundle verifies that
+// node, because a forged backup can contain any admin.
+func origin(s *cmdutil.Session, i backup.Info) (writer string, err error) {
 	switch {
 	case i.Signer == nil:
-		return "unknown: nobody has signed it", "the backup is NOT SIGNED, so --ca cannot verify it. " + risk + " Use this file only if nobody else could have changed it.", nil
+		return "", cmdutil.CheckFailedf("the backup is not signed, so it cannot be verified")
 	case s.Profile.CA == "":
-		return i.Node + " says its signature, and no CA bundle was there to verify that: --ca ca.pem", unverified + " Pass the cluster's CA bundle with --ca.", nil
+		return "", cmdutil.CheckFailedf("the backup's signer cannot be verified without the cluster's CA bundle: pass --ca ca.pem, or --kit")
 	}
 	b, err := s.ReadFile(s.Profile.CA, userinput.MaxCertificateFile)
 	if err != nil {
-		return "", "", err
+		return "", err
 	}
 	bundle, err := identity.ParseBundle(b)
 	if err != nil {
-		return "", "", err
+		return "", err
 	}
 	// The signer chooses the date, so only the bundle can show that the signer is a member.
 	_, err = bundle.VerifyMember([]*x509.Certificate{i.Signer}, i.Cluster, time.UnixMilli(int64(i.Written)))
 	if errors.Is(err, nodetrust.ErrNotMember) && len(bundle.Certificates()) == 1 { // the file from chancery init
-		return i.Node + " according to its signature, but " + s.Profile.CA + " lacks that node's CA",
-			unverified + " Pass a bundle with the CAs of all nodes: chancery cluster ca --cached --out ca.pem", nil
+		return "", cmdutil.CheckFailedf("%s lacks the CA of the backup's signer %s, so the backup may be forged: pass a bundle with the CAs of all nodes, from: chancery cluster ca --cached --out ca.pem", s.Profile.CA, i.Node)
 	}
 	if err != nil {
-		return "", "", cmdutil.CheckFailedf("the backup was not signed by a node in %s: %v. It may be forged. If a node has joined since you exported that bundle, export it again on an admin's workstation, which works without the cluster: chancery cluster ca --cached --out ca.pem", s.Profile.CA, err)
+		return "", cmdutil.CheckFailedf("the backup was not signed by a node in %s: %v. It may be forged. If a node has joined since you exported that bundle, export it again on an admin's workstation, which works without the cluster: chancery cluster ca --cached --out ca.pem", s.Profile.CA, err)
 	}
-	return i.Node + ", as " + s.Profile.CA + " proves", "", nil
+	return i.Node + ", as " + s.Profile.CA + " proves", nil
 }
 
-func backupView(name, origin, warning string, i backup.Info) output.View {
+func backupView(name, origin string, i backup.Info) output.View {
 	c := checkedBackup{File: name, Cluster: i.Name, ClusterID: i.Cluster, Time: wire.Time(i.Clock), Epoch: i.Epoch, Entry: i.Index, Format: i.Format,
-		Node: i.Node, Origin: origin, Warning: warning, Encrypted: i.Encrypted, Keys: i.Keys, Certificates: i.Certificates, SizeBytes: i.SizeBytes, ChecksumsOnly: i.ChecksumsOnly}
+		Node: i.Node, Origin: origin, Encrypted: i.Encrypted, Keys: i.Keys, Certificates: i.Certificates, SizeBytes: i.SizeBytes}
 	v := output.View{Value: c, Names: []string{name}}
 	v.AddField("backup", name)
-	if i.ChecksumsOnly {
-		v.AddField("check", "checksums only")
-		v.AddField("cluster", i.Cluster)
-	} else {
-		v.AddField("check", "ok")
-		v.AddField("cluster", fmt.Sprintf("%s (%s)", i.Name, i.Cluster))
-	}
+	v.AddField("check", "ok")
+	v.AddField("cluster", fmt.Sprintf("%s (%s)", i.Name, i.Cluster))
 	v.AddField("time", output.Time(c.Time))
 	v.AddField("entry", fmt.Sprintf("%d, in epoch %d", i.Index, i.Epoch))
 	v.AddField("made by", origin)
-	if !i.ChecksumsOnly {
-		v.AddField("keys", fmt.Sprint(i.Keys))
-		v.AddField("certificates", fmt.Sprint(i.Certificates))
-	}
+	v.AddField("keys", fmt.Sprint(i.Keys))
+	v.AddField("certificates", fmt.Sprint(i.Certificates))
 	v.AddField("size", fmt.Sprintf("%d bytes", i.SizeBytes))
 	if !i.Encrypted {
 		v.AddField("encrypted", "no")
 	}
 	v.Summary = &output.Summary{Status: output.Done, Sentence: "The backup " + name + " is valid."}
 	v.Summary.AddRows(output.View{Rows: v.Rows[2:]})
-	if warning != "" {
-		v.AddField("warning", warning)
-		v.Summary.Status, v.Summary.Sentence = output.Warning, "The backup "+name+" is undamaged, but not fully verified."
-	}
 	return v
 }

@@ -4,6 +4,7 @@ package servercmd
 
 import (
 	"bytes"
+	"crypto/x509"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +41,7 @@ func TestOriginRequiresTheSignersOwnCA(t *testing.T) {
 		{"leader's certificate", 0, 3, "proves"},
 		{"own certificate, removed", 2, 2, "may be forged"},
 		{"leader's certificate, removed", 0, 2, "may be forged"},
-		{"file from init", 0, 1, "NOT VERIFIED"},
+		{"file from init", 0, 1, "may be forged"},
 	} {
 		var file []byte
 		for _, ca := range cas[:c.bundle] {
@@ -48,13 +49,21 @@ func TestOriginRequiresTheSignersOwnCA(t *testing.T) {
 		}
 		s := &cmdutil.Session{Profile: config.Context{CA: "-"}, In: bytes.NewReader(file)}
 		signer := must(cas[c.issuer].IssueNode(key.Public(), nil, written))
-		writer, warning, err := origin(s, backup.Info{Cluster: cluster, Node: "n3", Signer: signer, Written: lifecycle.Instant(written.UnixMilli())})
-		got := writer + warning
+		got, err := origin(s, backup.Info{Cluster: cluster, Node: "n3", Signer: signer, Written: lifecycle.Instant(written.UnixMilli())})
 		if err != nil {
 			got = err.Error()
 		}
-		if !strings.Contains(got, c.want) || c.want != "proves" && strings.Contains(got, "proves") {
+		if !strings.Contains(got, c.want) || (err == nil) != (c.want == "proves") {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestOriginRequiresSignatureAndBundle(t *testing.T) {
+	for want, info := range map[string]backup.Info{"not signed": {}, "pass --ca": {Signer: new(x509.Certificate)}} {
+		_, err := origin(new(cmdutil.Session), info)
+		if err == nil || cmdutil.DescribeError(err).Exit != cmdutil.ExitCheckFailed || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want a failed check with %q", err, want)
 		}
 	}
 }

@@ -38,36 +38,32 @@ func openKit(s *cmdutil.Session) (*kit.Kit, error) {
 // kitOrigin is like origin, but also trusts the nodes that the kit knows. k may be nil. The kit never
 // signs a restore from a backup that neither it nor --ca has verified. --ca takes precedence, because a
 // node may have been removed since the last ceremony.
-func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer, warning string, err error) {
+func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer string, err error) {
 	if k == nil {
 		return origin(s, i)
-	}
-	if i.ChecksumsOnly { // the signature does not cover the format, so a forger can claim a newer one
-		return "", "", cmdutil.CheckFailedf("the kit cannot verify a backup of format %d, which is newer than this binary: "+
-			"upgrade this binary. If the cluster does not have that format, the backup is forged", i.Format)
 	}
 	node, err := k.VerifyBackup(i)
 	switch {
 	case err != nil && !errors.Is(err, kit.ErrUnknownSigner):
-		return "", "", cmdutil.CheckFailedf("%v", err)
+		return "", cmdutil.CheckFailedf("%v", err)
 	case err == nil && s.Profile.CA == "":
-		return node + ", as the kit proves (a member at the ceremony of " + k.LastRequest.Format(time.DateOnly) + ")", "", nil
+		return node + ", as the kit proves (a member at the ceremony of " + k.LastRequest.Format(time.DateOnly) + ")", nil
 	}
 	knownToKit := err == nil
-	writer, warning, err = origin(s, i)
+	writer, err = origin(s, i)
 	switch {
-	case err == nil && warning == "":
-		return writer, "", nil
-	case err != nil && cmdutil.DescribeError(err).Exit != cmdutil.ExitCheckFailed: // the bundle cannot be read
+	case err == nil:
+		return writer, nil
+	case cmdutil.DescribeError(err).Exit != cmdutil.ExitCheckFailed: // the bundle cannot be read
 	case knownToKit:
-		return "", "", cmdutil.CheckFailedf("the backup may be forged: its signer %s was a member at the kit's last ceremony, but the CA bundle %s does not verify it. "+
+		return "", cmdutil.CheckFailedf("the backup may be forged: its signer %s was a member at the kit's last ceremony, but the CA bundle %s does not verify it. "+
 			"If that is not the cluster's current bundle and no node was compromised since the ceremony, run the command without --ca, CHANCERY_CA and a context. "+
 			"Otherwise specify another node's backup as FILE", node, s.Profile.CA)
-	case err == nil:
+	case s.Profile.CA == "":
 		err = cmdutil.CheckFailedf("the backup may be forged, because its signer is neither a member at the kit's last ceremony nor in --ca: " +
 			"specify another node's backup as FILE, or pass a CA bundle that contains its signer with --ca")
 	}
-	return "", "", err
+	return "", err
 }
 
 // unverifiedError adds the file's name to a failure of kitOrigin. If the command chose the file, it
@@ -80,6 +76,9 @@ func unverifiedError(s *cmdutil.Session, k *kit.Kit, file string, err error) err
 		if older := newestVerified(s, k, file); older != "" {
 			return cmdutil.CheckFailedf("%s: %v. The newest backup that verifies is %s", file, err, older)
 		}
+	}
+	if k == nil && !s.Bool("check") {
+		return cmdutil.CheckFailedf("%s: %v. If nobody else could have changed the file, you can restore it with --unverified", file, err)
 	}
 	return cmdutil.CheckFailedf("%s: %v", file, err)
 }
@@ -97,7 +96,7 @@ func newestVerified(s *cmdutil.Session, k *kit.Kit, file string) string {
 			continue
 		}
 		_ = b.Close() // read only
-		if _, warning, err := kitOrigin(s, k, b.Info); err == nil && warning == "" {
+		if _, err := kitOrigin(s, k, b.Info); err == nil {
 			return dir + e.Name()
 		}
 	}

@@ -4,9 +4,7 @@ package servercmd
 
 import (
 	"crypto"
-	"fmt"
 	"os"
-	"strings"
 	"sync"
 
 	"github.com/chancery-project/chancery/authority/backup"
@@ -30,7 +28,8 @@ func NewCmdRestore() *cmdutil.Command {
 			restores the newest backup in --evidence, or else in this node's backup directory.
 
 			The kit decrypts and verifies the backup, and authorizes the restore. Without --kit, pass
-			--identity, --sign-as and the cluster's CA bundle in --ca.
+			--identity, --sign-as and the cluster's CA bundle in --ca. A forged backup could add admins
+			and undo revocations, so the command exits with 5 unless it can verify the file.
 
 			--rehearse tests a restore while the cluster runs, on a node or a spare machine. It restores
 			into a temporary directory, which it deletes, and starts no node. With --kit, it also
@@ -50,6 +49,7 @@ func NewCmdRestore() *cmdutil.Command {
 			signAsFlag(),
 			evidenceFlag(),
 			cmdutil.Bool("check", "verify and summarize the backup without restoring it"),
+			cmdutil.Bool("unverified", "restore a file whose signer cannot be verified; use only if nobody else could have changed it"),
 			cmdutil.Bool("rehearse", "test the restore while the cluster runs, and change nothing"),
 			cmdutil.Bool("nothing-withdrawn",
 				"resume signing immediately; use only if nothing was revoked or suspended after the backup"),
@@ -60,9 +60,6 @@ func NewCmdRestore() *cmdutil.Command {
 	}
 }
 
-const newerFormatWarning = "format %d is newer than this binary, so only the checksums and any signature on the header were verified. " +
-	"The contents were NOT VERIFIED, and could be forged or unusable. Upgrade this binary, and check the backup again."
-
 func runRestore(s *cmdutil.Session) error {
 	if err := guard.Secrets(); err != nil { // for --sign-as and --identity
 		return err
@@ -71,6 +68,10 @@ func runRestore(s *cmdutil.Session) error {
 	switch {
 	case rehearse && s.Bool("check"):
 		return cmdutil.Usagef("--rehearse and --check cannot be used together")
+	case s.Bool("unverified") && s.Bool("check"):
+		return cmdutil.Usagef("--unverified and --check cannot be used together: to test an unverified file, use --rehearse")
+	case s.Bool("unverified") && s.IsSet("kit"):
+		return cmdutil.Usagef("the kit authorizes only the restore of a verified backup: with --unverified, pass --sign-as instead")
 	case rehearse && !hasAdminKey(s):
 		return cmdutil.Usagef("--rehearse requires --kit, or --sign-as with the private key of an admin's client certificate")
 	}
@@ -89,28 +90,22 @@ func runRestore(s *cmdutil.Session) error {
 			return err
 		}
 	}
-	open := s.OpenBackup
-	if s.Bool("check") {
-		open = s.OpenBackupOfAnyFormat
-	}
-	b, err := open(file)
+	b, err := s.OpenBackup(file)
 	if err != nil {
 		return err
 	}
 	defer b.Close() // read only
-	origin, warning, err := kitOrigin(s, k, b.Info)
-	if err != nil {
+	origin, err := kitOrigin(s, k, b.Info)
+	verified := err == nil
+	switch {
+	case verified:
+	case s.Bool("unverified"):
+		origin = "an unverified signer"
+	default:
 		return unverifiedError(s, k, file, err)
 	}
-	if b.ChecksumsOnly {
-		origin += " (header only)"
-		warning = strings.TrimSpace(fmt.Sprintf(newerFormatWarning, b.Format) + " " + warning)
-	}
-	if warning != "" {
-		s.Notef("warning: %s", warning)
-	}
 	if s.Bool("check") {
-		return s.Print(backupView(file, origin, warning, b.Info))
+		return s.Print(backupView(file, origin, b.Info))
 	}
 	s.Notef("%s was written by: %s", file, origin)
 	conf, err := loadConfig(s.Context)
@@ -142,12 +137,12 @@ func runRestore(s *cmdutil.Session) error {
 	}
 	restoreArchives(s, conf, file, plan)
 	v := recoveryView(plan, hasAdminKey(s))
-	v.Value = restorePlan{plan, warning, tested}
+	v.Value = restorePlan{plan, verified, tested}
 	if rehearse {
 		v = tested.view(v)
 	}
-	if warning != "" {
-		v.AddField("warning", warning)
+	if !verified {
+		v.AddField("verified", "no")
 	}
 	v.Summary = recoverySummary(s, plan, v)
 	if rehearse {
@@ -159,7 +154,7 @@ func runRestore(s *cmdutil.Session) error {
 // restorePlan is the JSON output of restore.
 type restorePlan struct {
 	daemon.RecoveryPlan
-	Warning   string     `json:"warning,omitempty"`
+	Verified  bool       `json:"verified"` // false only with --unverified
 	Rehearsal *rehearsal `json:"rehearsal,omitempty"`
 }
 

@@ -32,10 +32,12 @@ func restoreArchives(s *cmdutil.Session, conf daemon.Config, backupFile string, 
 	}
 	copies := backup.ArchiveCopies{}
 	err := sudo.AsCaller(func() (err error) {
+		dirs := []string{conf.Backup.Dir, s.String("evidence")}
 		if backupFile != "" {
 			err = copies.AddDir(filepath.Dir(backupFile), false)
+			dirs = append(dirs, backup.SavedArchiveDir(backupFile))
 		}
-		for _, dir := range []string{conf.Backup.Dir, s.String("evidence")} {
+		for _, dir := range dirs {
 			if _, missing := os.Stat(dir); !errors.Is(missing, fs.ErrNotExist) {
 				err = errors.Join(err, copies.AddDir(dir, true))
 			}
