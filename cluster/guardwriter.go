@@ -92,7 +92,7 @@ func (n *Node) writeGuard(ctx context.Context) (ok bool) {
 		defer w.mu.Unlock()
 		w.busy, w.trouble, w.never = false, "", errors.Is(err, guard.ErrUnsupported)
 		if w.never {
-			n.Logger.Info("this node has no rollback guard: an older copy of the data directory would not be noticed. To have one set: guard = \"file:DIR\"", "node", n.ID.Short(), "reason", err.Error())
+			n.Logger.Warn("this node has no rollback guard: an older copy of the data directory would not be noticed. To have one set: guard = \"file:DIR\"", "node", n.ID.Short(), "reason", err.Error())
 			err = nil
 		}
 		if err != nil {

@@ -134,6 +134,9 @@ type Report struct {
 	// From Format 9 on.
 	Disk DiskReport `json:"disk,omitzero"`
 
+	// From Format 10 on. Nodes of the last release reject these fields, so they are empty until then.
+	BackupPlace string `json:"backup_place,omitempty"` // whether its backups leave its machine
+
 	Network *NetworkReport `json:"network,omitempty"` // only in response to ConfirmReq.Network
 }
 

@@ -2,10 +2,13 @@ package backup
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -67,6 +70,11 @@ const hookRetry = time.Minute
 // runHooks runs the hook for new files until ctx ends. Files whose run failed are handed over
 // again.
 func (s *Service) runHooks(ctx context.Context) {
+	if m := s.memory.get(); m.File != "" && !s.Uploaded() { // a new hook need not wait for the next backup
+		if newest := filepath.Join(s.Dir, m.File); !slices.Contains(m.PendingUploads, newest) {
+			s.announce(newest)
+		}
+	}
 	for len(s.Hook) > 0 && ctx.Err() == nil {
 		s.uploadPending(ctx)
 		select {
@@ -104,7 +112,28 @@ func (s *Service) uploadPending(ctx context.Context) {
 func (s *Service) upload(ctx context.Context, files []string) error {
 	s.uploading.Lock()
 	defer s.uploading.Unlock()
-	return runHook(ctx, s.Hook, files, s.HookTime)
+	if err := runHook(ctx, s.Hook, files, s.HookTime); err != nil {
+		return err
+	}
+	isSnapshot := func(path string) bool { return strings.HasPrefix(filepath.Base(path), statePrefix) }
+	if s.Uploaded() || !slices.ContainsFunc(files, isSnapshot) {
+		return nil
+	}
+	if err := s.memory.change(func(m *memory) { m.UploadedBy = s.hookID() }); err != nil {
+		s.Log.Warn("cannot record that the hook has succeeded", "err", err)
+	}
+	return nil
+}
+
+// hookID identifies the hook without its arguments, which may be secret.
+func (s *Service) hookID() string {
+	sum := sha256.Sum256([]byte(strings.Join(s.Hook, "\x00")))
+	return hex.EncodeToString(sum[:8])
+}
+
+// Uploaded reports whether the configured hook has succeeded for a snapshot.
+func (s *Service) Uploaded() bool {
+	return len(s.Hook) > 0 && s.memory.get().UploadedBy == s.hookID()
 }
 
 // present returns each file once, the newest last, without those that were removed meanwhile.

@@ -82,3 +82,33 @@ func TestHookGetsWholeBacklog(t *testing.T) {
 		t.Errorf("uploaded %d of %d files: %v", len(got), files, err)
 	}
 }
+
+func TestUploadedNeedsSnapshotAndThisHook(t *testing.T) {
+	n := newNode(t)
+	snapshot := n.now().File
+	if n.Uploaded() {
+		t.Error("uploaded without a hook")
+	}
+	n.Hook = []string{"/bin/false"}
+	if err := n.upload(t.Context(), []string{snapshot}); err == nil || n.Uploaded() {
+		t.Errorf("uploaded by a failing hook: %v", err)
+	}
+	n.Hook = []string{"/bin/true"}
+	if err := n.upload(t.Context(), []string{journalPrefix + "1.age"}); err != nil || n.Uploaded() {
+		t.Errorf("uploaded without a snapshot: %v", err)
+	}
+
+	// A new hook gets the newest snapshot at once.
+	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() { defer close(done); n.runHooks(ctx) }()
+	until(t, "the upload", n.Uploaded)
+	stop()
+	<-done
+	if n.Service = New(n.Config); !n.Uploaded() {
+		t.Error("a restart loses the success")
+	}
+	if n.Hook = []string{"/bin/true", "elsewhere"}; n.Uploaded() {
+		t.Error("another hook inherits the success")
+	}
+}

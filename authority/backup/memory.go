@@ -28,6 +28,7 @@ type memory struct {
 	Journal journalID `json:"journal,omitzero"`
 
 	PendingUploads []string `json:"failed_uploads,omitempty"` // files for which the hook has not succeeded yet
+	UploadedBy     string   `json:"uploaded_by,omitempty"`    // hookID of the last hook that succeeded for a snapshot
 }
 
 const memoryVersion = 1

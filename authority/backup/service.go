@@ -123,6 +123,17 @@ func (s *Service) keepSchedule(ctx context.Context) {
 	}
 }
 
+// HasBackup reports whether the directory contains this node's newest backup. It can block for as
+// long as the directory's volume does.
+func (s *Service) HasBackup() bool {
+	file := s.memory.get().File
+	if file == "" {
+		return false
+	}
+	_, err := os.Stat(filepath.Join(s.Dir, file))
+	return err == nil
+}
+
 // checkNewest notices when the newest backup was cut short after it was written. Another one is
 // then due. A backup that is not there any more may have been moved to another place.
 func (s *Service) checkNewest() error {

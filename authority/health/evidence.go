@@ -29,6 +29,7 @@ var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode, E
 type Storage struct {
 	AuditError  string
 	NoBackupDir bool
+	BackupPlace BackupPlace
 	Lost        *LostEntries
 	Rollback    string // describes a detected rollback of the data directory
 

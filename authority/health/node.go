@@ -77,9 +77,7 @@ type GuardState string
 // Guard states.
 const (
 	GuardPresent     GuardState = "present"
-	GuardUnset       GuardState = "unset"       // the node's configuration has no place for one
-	GuardDropped     GuardState = "dropped"     // like GuardUnset, but the node had one before
-	GuardUnsupported GuardState = "unsupported" // its token cannot store one
+	GuardUnsupported GuardState = "unsupported" // it has no place for one
 )
 
 // unreachable is the NodeHealth.State of a node that does not answer.
@@ -212,7 +210,7 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 			"%s does not vote, because it may lack acknowledged changes: %s", n.Name, h.Probation)
 	}
 	if h.GuardTrouble != "" {
-		p.add(warning, codeGuardBehind, n.Name, "look at the volume or token that the setting guard of "+n.Name+" names",
+		p.add(warning, codeGuardBehind, n.Name, "check the token or the directory that holds the guard of "+n.Name,
 			"%s could not write its rollback guard, so an older copy of its data directory might not be noticed: %s", n.Name, h.GuardTrouble)
 	}
 	p.guardMissing(n, h)
@@ -263,21 +261,13 @@ func (p *problems) probationHint() string {
 	return "it votes again once a leader has brought it up to date: chancery status --watch"
 }
 
-// guardMissing reports a node without a rollback guard, if there is reason to expect one.
+// guardMissing reports a node that has found no place for its rollback guard.
 func (p *problems) guardMissing(n *lifecycle.Node, h NodeHealth) {
-	var why string
-	switch {
-	case h.Guard == GuardUnsupported:
-		why = "its token cannot store one"
-	case h.Guard == GuardDropped:
-		why = "it had one, but its configuration no longer sets guard"
-	case h.Guard == GuardUnset && slices.ContainsFunc(p.Members(), func(m *lifecycle.Node) bool { return p.Known.Nodes[m.ID].Guard == GuardPresent }):
-		why = "unlike other nodes, it does not set guard"
-	default:
+	if h.Guard != GuardUnsupported {
 		return
 	}
-	p.add(warning, codeGuardMissing, n.Name, `in chancery.toml on `+n.Name+`, set guard = "file:DIR" with DIR on another volume, or guard = "off" to accept the risk, and restart the node`,
-		"%s has no rollback guard, so an older copy of its data directory would not be noticed: %s", n.Name, why)
+	p.add(warning, codeGuardMissing, n.Name, `in chancery.toml on `+n.Name+`, set guard = "file:DIR" with DIR on a persistent volume, or guard = "off" to accept the risk, and restart the node`,
+		"%s has no rollback guard, so an older copy of its data directory would not be noticed: neither its key store nor a directory beside data_dir can hold one", n.Name)
 }
 
 // lowDiskBytes is four times the reserve that a node holds for revocations, so the warning comes

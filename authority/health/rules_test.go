@@ -118,10 +118,7 @@ var ruleCases = []ruleCase{
 	{"disk_low", warns(cluster, "node2", "only 39 MiB free"), func(w *world) { w.node2.DiskFree = 39 << 20 }},
 	{"disk_low", nil, func(w *world) { w.node2.DiskFree = 256 << 20 }},
 	{"disk_low", nil, func(w *world) { w.node2.DiskFree, w.node2.DiskFull = 39<<20, true }},
-	{"guard_missing", warns(cluster, "node2", "its token cannot"), func(w *world) { w.node2.Guard = health.GuardUnsupported }},
-	{"guard_missing", warns(cluster, "node2", "it had one"), func(w *world) { w.node2.Guard = health.GuardDropped }},
-	{"guard_missing", warns(cluster, "node2", "unlike other nodes"), func(w *world) { w.node2.Guard, w.others.Guard = health.GuardUnset, health.GuardPresent }},
-	{"guard_missing", nil, func(w *world) { w.node2.Guard, w.others.Guard = health.GuardUnset, health.GuardUnset }},
+	{"guard_missing", warns(cluster, "node2", "neither its key store"), func(w *world) { w.node2.Guard = health.GuardUnsupported }},
 	{"guard_missing", nil, func(w *world) { w.others.Guard = health.GuardPresent }},
 	{"not_voting", critical(cluster, "node2", "its disk is old"), func(w *world) { w.node2.Probation = "its disk is old" }},
 	{"not_voting", critical(cluster, "n1", "hint of no_leader"), loseGuards},
@@ -232,6 +229,10 @@ var ruleCases = []ruleCase{
 	}},
 	{"archive_file_unavailable", warns(cluster, "node2", "a file is missing"), func(w *world) { w.node2.Storage.ArchiveProblem = "a file is missing" }},
 	{"certificate_retention_blocked", warns(cluster, "", "3 archive files"), func(w *world) { w.node2.Storage.ArchiveOverdue = 3 }},
+	{"backups_local", warns(cluster, "", "left the nodes"), backupsAt(health.BackupsLocal, health.BackupsLocal)},
+	{"backups_local", warns(cluster, "", "left the nodes"), backupsAt("", "")},
+	{"backups_local", nil, backupsAt(health.BackupsOffNode, health.BackupsLocal)},
+	{"backups_local", nil, backupsAt(health.BackupsDevelopment, health.BackupsDevelopment)},
 	{"no_backup_node", warns(cluster, "", "no running node has a backup directory"), enableBackups},
 	{"no_backup_node", nil, func(w *world) { enableBackups(w); w.node2.Storage.NoBackupDir = false }},
 	{"backups_off", warns(cluster, "", "escrow copies"), func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Shared, []byte("escrow"))) }},
@@ -511,6 +512,13 @@ func skipMessage(ago time.Duration) func(*world) {
 		skipped := &lifecycle.SkippedMessages{Count: 1, At: w.Clock().At(), Kind: "key.revoked", Why: "it answered 400 (invalid_blocks)"}
 		w.doAsSystem(&command.NoteDelivered{Items: []command.Delivered{{Webhook: "chat", Skipped: skipped}}})
 		w.pass(ago)
+	}
+}
+
+func backupsAt(node2, others health.BackupPlace) func(*world) {
+	return func(w *world) {
+		enableBackups(w)
+		w.node2.Storage, w.others.Storage = health.Storage{BackupPlace: node2}, health.Storage{BackupPlace: others}
 	}
 }
 

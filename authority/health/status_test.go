@@ -39,7 +39,7 @@ type world struct {
 	status health.Status // the fields that do not follow from the above
 }
 
-var running = health.NodeHealth{State: "follower", LeaseUsable: true, Keystore: hsm.Health{OK: true}, Storage: health.Storage{NoBackupDir: true}}
+var running = health.NodeHealth{State: "follower", LeaseUsable: true, Keystore: hsm.Health{OK: true}, Storage: health.Storage{NoBackupDir: true, BackupPlace: health.BackupsDevelopment}}
 
 func newWorld(t *testing.T) *world {
 	p := pkitest.NewPKI(t, 3)

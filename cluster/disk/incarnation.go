@@ -78,6 +78,14 @@ func (d *Dir) Guarded() bool {
 	return err == nil
 }
 
+// ForgetGuard undoes NoteGuard. The caller makes that durable with its next write to the directory.
+func (d *Dir) ForgetGuard() error {
+	if err := os.Remove(d.path(guardedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("forget the rollback guard: %w", err)
+	}
+	return nil
+}
+
 // NoteGuard records durably that there is a rollback guard.
 func (d *Dir) NoteGuard() error {
 	if d.Guarded() {

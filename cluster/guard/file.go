@@ -20,6 +20,12 @@ type File struct {
 
 func (f File) path() string { return filepath.Join(f.Dir, f.Name+".guard") }
 
+// Exists reports whether the file is there.
+func (f File) Exists() bool {
+	_, err := os.Stat(f.path())
+	return err == nil
+}
+
 // Load implements Store.
 func (f File) Load(context.Context) ([]byte, error) {
 	if _, err := os.Stat(f.Dir); err != nil {

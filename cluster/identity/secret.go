@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync"
 
 	"github.com/chancery-project/chancery/cluster/disk"
 )
@@ -76,12 +77,52 @@ func (s Store) WithKeys(keys [][]byte, encrypt bool) (Store, error) {
 	return s, nil
 }
 
-func (s Store) encrypts() bool { return s.keys != nil && s.keys.writeID != "" }
+// lateKeys holds the keys from StartEncrypting. All copies of a Store share it.
+type lateKeys struct {
+	mu   sync.Mutex // held for each read and write of a secret, so that a conversion never undoes a write
+	keys *secretKeys
+}
+
+// lock returns s with the keys from StartEncrypting, if any. The result does not lock again.
+func (s Store) lock() (locked Store, unlock func()) {
+	late := s.late
+	if late == nil {
+		return s, func() {}
+	}
+	late.mu.Lock()
+	if late.keys != nil {
+		s.keys = late.keys
+	}
+	s.late = nil
+	return s, late.mu.Unlock
+}
+
+// StartEncrypting makes every copy of s encrypt with the first of keys, and converts the existing
+// files. It returns their names. Other goroutines may use the Store meanwhile.
+func (s Store) StartEncrypting(keys [][]byte) ([]SecretFile, error) {
+	locked, unlock := s.lock()
+	defer unlock()
+	locked, err := locked.WithKeys(keys, true)
+	if err != nil {
+		return nil, err
+	}
+	s.late.keys = locked.keys
+	return locked.ConvertSecrets()
+}
+
+// Encrypts reports whether s writes secret files encrypted.
+func (s Store) Encrypts() bool {
+	s, unlock := s.lock()
+	defer unlock()
+	return s.keys != nil && s.keys.writeID != ""
+}
 
 func (s Store) secretPath(name SecretFile) string { return s.path(string(name)) }
 
 // ReadSecret returns the plaintext of a secret file, or fs.ErrNotExist.
 func (s Store) ReadSecret(name SecretFile) ([]byte, error) {
+	s, unlock := s.lock()
+	defer unlock()
 	data, err := os.ReadFile(s.secretPath(name))
 	if err != nil || !isEncrypted(data) {
 		return data, err
@@ -106,11 +147,13 @@ func (s Store) ReadSecret(name SecretFile) ([]byte, error) {
 
 // WriteSecret replaces a secret file atomically.
 func (s Store) WriteSecret(name SecretFile, plaintext []byte) error {
+	s, unlock := s.lock()
+	defer unlock()
 	return s.writeSecret(name, plaintext, disk.FileMode)
 }
 
 func (s Store) writeSecret(name SecretFile, data []byte, mode fs.FileMode) error {
-	if s.encrypts() {
+	if s.Encrypts() {
 		id := s.keys.writeID
 		data = pem.EncodeToMemory(&pem.Block{Type: encryptedBlock, Headers: map[string]string{keyIDHeader: id},
 			Bytes: s.keys.ciphers[id].Seal(nil, nil, data, []byte(name))})
@@ -147,7 +190,7 @@ func (s Store) ConvertSecrets() ([]SecretFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.encrypts() {
+	if s.Encrypts() {
 		names = append(plaintext, slices.DeleteFunc(names, func(name SecretFile) bool { return !s.usesOtherKey(name) })...)
 	}
 	for _, name := range names {

@@ -35,10 +35,11 @@ const (
 type Store struct {
 	dir  string
 	keys *secretKeys // nil = secret files are plaintext
+	late *lateKeys
 }
 
 // NewStore returns the store in dir (see disk.Dir.Identity).
-func NewStore(dir string) Store { return Store{dir: dir} }
+func NewStore(dir string) Store { return Store{dir: dir, late: new(lateKeys)} }
 
 func (s Store) path(name string) string { return filepath.Join(s.dir, name) }
 

@@ -6,16 +6,32 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/backup"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // backupsFile is in the data directory and says which backups this node has written.
 const backupsFile = "backups.json"
+
+// installedBackupDir returns the default of backup.dir. Only a node that is installed in the usual
+// directories has one, so that a trial or a test never writes among a machine's real backups.
+func installedBackupDir(configDir, dataDir string) string {
+	const backups = "/var/backups/chancery"
+	if root, _, ok := strings.Cut(filepath.Clean(dataDir)+"/", "/var/lib/chancery/"); ok {
+		return root + backups
+	}
+	if inside, err := filepath.Rel(dataDir, backups); configDir == "/etc/chancery" && err == nil && !filepath.IsLocal(inside) {
+		return backups
+	}
+	return ""
+}
 
 func (c *Config) checkBackup() error {
 	b := c.Backup
@@ -62,6 +78,25 @@ func (d *Daemon) startBackups(ctx context.Context) {
 	d.backups.Store(s)
 	d.backingUp.Go(func() { s.Run(ctx) })
 	d.metrics.MustRegister(backupMetrics{s})
+	go d.watchBackupPlace(ctx, s) // stop does not wait for it, because a network volume can hang
+}
+
+// watchBackupPlace keeps d.backupsLeave up to date.
+func (d *Daemon) watchBackupPlace(ctx context.Context, s *backup.Service) {
+	for ; ctx.Err() == nil; background.Sleep(ctx, 2*time.Second) {
+		onVolume := hostFileSystems.isSeparateVolume(s.Dir, d.config.DataDir) && s.HasBackup()
+		d.backupsLeave.Store(onVolume || s.Uploaded())
+	}
+}
+
+func (d *Daemon) backupPlace() health.BackupPlace {
+	switch {
+	case d.config.development:
+		return health.BackupsDevelopment
+	case d.backupsLeave.Load():
+		return health.BackupsOffNode
+	}
+	return health.BackupsLocal
 }
 
 const adminPathBackup = "/v1/backup"

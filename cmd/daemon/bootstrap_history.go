@@ -50,6 +50,10 @@ func readHistory(ctx context.Context, c Config, ks hsm.KeyStore, log *slog.Logge
 		return "", nil
 	}
 	file, err := backup.WrittenBy(c.Backup.Dir, c.NodeName)
+	if err != nil && c.defaultBackupDir { // status reports it once the node runs
+		log.Warn("look for backups of an earlier cluster", "err", err)
+		return "", nil
+	}
 	if file == "" {
 		return "", err
 	}

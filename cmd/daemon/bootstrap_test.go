@@ -113,7 +113,7 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 	t.Parallel()
 	c := newBootstrapCluster(t)
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
-	n1.KeyStore.ProtectIdentity, n2.KeyStore.ProtectIdentity = true, true
+	n3.KeyStore.ProtectIdentity = false
 	leaveUnfinished(t, n1, attemptCreate)
 	leaveUnfinished(t, n2, "0123456789abcdef")
 

@@ -49,6 +49,10 @@ type Config struct {
 	discardLost  bool      // see DiscardLostEntries
 	withoutGuard bool
 	acceptLeader lifecycle.NodeID
+
+	development      bool // the file was written by chancery dev
+	identityUnset    bool // neither the file nor the environment sets protect_identity
+	defaultBackupDir bool // likewise for backup.dir
 }
 
 // Listen has the addresses on which the node listens.
@@ -117,7 +121,7 @@ const (
 // Backup says where this node writes backups. How often, and for whom they are encrypted, is
 // a setting of the cluster.
 type Backup struct {
-	Dir  string   `toml:"dir"`  // "" = nowhere
+	Dir  string   `toml:"dir"`  // "" = nowhere; see installedBackupDir for the default
 	Hook []string `toml:"hook"` // program and arguments; new files are its last arguments
 
 	HookSeconds int `toml:"hook_seconds"` // after which it is stopped
@@ -146,6 +150,9 @@ type Log struct {
 	Level  string `toml:"level"`  // debug, info, warn, error
 }
 
+// developmentMark is in every configuration file that chancery dev has written.
+const developmentMark = "# made by chancery dev"
+
 // maxConfigBytes is the longest configuration file.
 const maxConfigBytes = 1 << 20
 
@@ -160,7 +167,7 @@ func LoadConfig(path string, environ []string) (Config, error) {
 		Console:    true,
 		Listen:     Listen{API: ":7600", Public: ":7601", Node: ":7602", Gossip: ":7603", Metrics: "127.0.0.1:7604", Vault: "off", EST: "off"},
 		TLS:        TLS{APIMinVersion: "1.3"},
-		KeyStore:   KeyStore{Driver: hsm.DriverSoft, Process: processChild},
+		KeyStore:   KeyStore{Driver: hsm.DriverSoft, Process: processChild, ProtectIdentity: true},
 		Backup:     Backup{HookSeconds: 600},
 		Limits:     Limits{TimestampsPerMinute: 6000, ACMEAccountsPerHour: 1000},
 		Log:        Log{Format: "text", Level: "info"},
@@ -188,6 +195,16 @@ func LoadConfig(path string, environ []string) (Config, error) {
 		return c, fmt.Errorf("read the configuration: %w", err)
 	}
 	c.absolute(base)
+	isSet := func(section, key string) bool {
+		variable := strings.ToUpper("CHANCERY_" + section + "_" + key + "=")
+		inFile := func(k toml.Key) bool { return strings.EqualFold(k.String(), section+"."+key) } // as the decoder matches
+		return slices.ContainsFunc(meta.Keys(), inFile) || slices.ContainsFunc(environ, func(e string) bool { return strings.HasPrefix(e, variable) })
+	}
+	c.development = strings.Contains(text, developmentMark)
+	c.identityUnset = !isSet("keystore", "protect_identity")
+	if c.defaultBackupDir = !isSet("backup", "dir"); c.defaultBackupDir && !c.development {
+		c.Backup.Dir = installedBackupDir(base, c.DataDir)
+	}
 	if err := c.applyPeerDefaults(); err != nil {
 		return c, err
 	}

@@ -25,6 +25,7 @@ func TestGossipKeyReachesMembers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	first, second := configure(t, "n1"), configure(t, "n2")
+	first.KeyStore.ProtectIdentity, second.KeyStore.ProtectIdentity = false, false // the test reads the keys
 	admin := filepath.Join(t.TempDir(), "admin")
 	if _, err := Init(ctx, first, admin, "test", slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 
 // Values of the setting guard, which says where the rollback guard is.
 const (
-	guardDefault = ""      // on the token, if there is one and it can hold it
+	guardDefault = ""      // see defaultGuard
 	guardOff     = "off"   // nowhere
 	guardToken   = "token" // on the token
 	guardFile    = "file:" // in the directory that follows, on another volume
@@ -50,8 +50,12 @@ func (c *Config) checkGuard() error {
 // ErrGuardUnwritable is returned by the first start with a guard directory that cannot be written.
 var ErrGuardUnwritable = errors.New("cannot write the rollback guard")
 
-// guardDirFile is in the data directory, and contains the last guard directory that was writable.
+// guardDirFile is in the data directory, and contains the last guard directory that was writable,
+// or guardDirDefault.
 const guardDirFile = "guard-dir"
+
+// guardDirDefault is the content of guardDirFile on a node that does not set guard.
+const guardDirDefault = "default"
 
 // checkNewGuardDir fails if the guard's directory is new and cannot be written. The node would run,
 // but would not vote after its next start. A directory that worked before may be mounted later.
@@ -72,13 +76,47 @@ func (c *Config) checkNewGuardDir() error {
 		ErrGuardUnwritable, dir, err)
 }
 
-// recordGuardDir notes that checkNewGuardDir has passed.
-func (d *Daemon) recordGuardDir() {
-	if dir, isFile := strings.CutPrefix(d.config.Guard, guardFile); isFile && !d.config.withoutGuard {
-		if err := writeOwn(filepath.Join(d.files.dir.Root(), guardDirFile), []byte(dir)); err != nil {
-			d.log.Warn("record the directory of the rollback guard", "err", err) // the next start checks it again
-		}
+// recordGuardDir notes where the guard is, once checkNewGuardDir has passed. It also lets a node
+// that changes to or from the default keep its vote, although its guard is not in the new place yet.
+func (d *Daemon) recordGuardDir(ctx context.Context) error {
+	c, path := d.config, filepath.Join(d.files.dir.Root(), guardDirFile)
+	dir, isFile := strings.CutPrefix(c.Guard, guardFile)
+	if c.Guard == guardDefault {
+		dir = guardDirDefault
+	} else if !isFile || c.withoutGuard {
+		return nil
 	}
+	previous, readErr := os.ReadFile(path)
+	if readErr != nil && !notExist(readErr) {
+		return readErr
+	}
+	if string(previous) == dir {
+		return nil
+	}
+	defaultFile, hasDefaultFile := c.defaultGuard(nil).existingFile()
+	var err error
+	switch {
+	case c.Guard == guardDefault && !hasDefaultFile && !c.guardOnToken():
+		err = d.files.dir.ForgetGuard() // any earlier guard was in a place that is no longer configured
+	case string(previous) == guardDirDefault && hasDefaultFile:
+		err = copyGuard(ctx, defaultFile, guard.File{Dir: dir, Name: c.NodeName})
+	}
+	if err != nil {
+		return err
+	}
+	return writeOwn(path, []byte(dir))
+}
+
+// copyGuard copies a guard to a new directory, unless that has one.
+func copyGuard(ctx context.Context, from, to guard.File) error {
+	if to.Exists() {
+		return nil
+	}
+	record, err := from.Load(ctx)
+	if err != nil {
+		return err
+	}
+	return to.Save(ctx, record)
 }
 
 // startClusterWithGuard is startCluster, except that the only voter of a cluster waits until it
@@ -112,11 +150,14 @@ func (c *Config) guardStore(ks hsm.KeyStore) guard.Store {
 	if dir, is := strings.CutPrefix(c.Guard, guardFile); is {
 		return guard.File{Dir: dir, Name: c.NodeName}
 	}
-	keeper, ok := ks.(hsm.NoteKeeper)
-	if !ok || !c.guardOnToken() {
-		return nil
+	var token guard.Store
+	if keeper, ok := ks.(hsm.NoteKeeper); ok && c.guardOnToken() {
+		token = tokenGuard{keeper, c.Guard == guardToken}
 	}
-	return tokenGuard{keeper, c.Guard == guardToken}
+	if c.Guard == guardDefault {
+		return c.defaultGuard(token)
+	}
+	return token
 }
 
 // GuardState says for `keystore check` where the rollback guard is, and what it knows.
@@ -138,6 +179,8 @@ func LookAtGuard(ctx context.Context, c Config, ks hsm.KeyStore, notes bool) (s 
 	case c.Guard == guardOff:
 		s.Why = "it is switched off: guard = \"off\""
 		return s
+	case c.Guard == guardDefault && (!c.guardOnToken() || !notes):
+		s.Place = c.defaultGuard(nil).expectedDir()
 	case store == nil || !notes:
 		s.Why = "the key store cannot hold it: set guard = \"file:DIR\", with a directory on another volume than data_dir"
 		return s

@@ -34,6 +34,9 @@ func (d *Daemon) failingTasks() map[string]string {
 		"issue the cluster's own certificates":                      d.issuing.CertificatesTrouble(),
 		"revoke the certificates that it signed but never recorded": d.issuing.SettleTrouble(),
 	}
+	if trouble := d.identityTrouble.Load(); trouble != nil {
+		tasks["encrypt its identity"] = *trouble
+	}
 	maps.DeleteFunc(tasks, func(_, trouble string) bool { return trouble == "" })
 	return tasks
 }

@@ -45,22 +45,33 @@ func (e *identityError) Error() string {
 
 func (e *identityError) Unwrap() []error { return []error{ErrIdentityUnavailable, e.cause} }
 
+// protectsIdentityByDefault reports whether protect_identity is on only because nothing sets it. The
+// node then accepts a key store that cannot encrypt, and an existing node waits; see encryptIdentityLater.
+func (c *Config) protectsIdentityByDefault() bool {
+	return c.KeyStore.ProtectIdentity && c.identityUnset
+}
+
 // identityNeedsKeyStore reports whether secret files are encrypted, or are about to be.
 func (p *nodeFiles) identityNeedsKeyStore(c Config) (bool, error) {
 	encrypted, _, err := p.store.ListSecrets()
-	return c.KeyStore.ProtectIdentity || len(encrypted) > 0, err
+	waits := c.protectsIdentityByDefault() && founded(p.dir.Root())
+	return len(encrypted) > 0 || (c.KeyStore.ProtectIdentity && !waits), err
 }
 
 // unlock gives p.store the identity encryption keys from ks. If protect_identity is set, it creates
 // a key to encrypt with, unless files depend on a key that ks lacks.
 func (p *nodeFiles) unlock(ctx context.Context, c Config, ks hsm.KeyStore) error {
 	keeper, ok := ks.(hsm.IdentityKeeper)
-	if !ok {
-		return errNoIdentityKey
-	}
 	encrypted, _, err := p.store.ListSecrets()
 	if err != nil {
 		return err
+	}
+	optional := c.protectsIdentityByDefault() && len(encrypted) == 0
+	if !ok && optional {
+		return nil
+	}
+	if !ok {
+		return errNoIdentityKey
 	}
 	isToken, known := ks.Driver() == hsm.DriverPKCS11, 0
 	if len(encrypted) > 0 || !c.KeyStore.ProtectIdentity {
@@ -72,6 +83,8 @@ func (p *nodeFiles) unlock(ctx context.Context, c Config, ks hsm.KeyStore) error
 	switch err := keeper.CreateIdentityKey(ctx); {
 	case err != nil && known > 0:
 		return nil // the key in use is better than plaintext; keystore check reports a public one
+	case optional && (errors.Is(err, hsm.ErrNoNotes) || errors.Is(err, hsm.ErrDenied)):
+		return nil // encryptIdentityLater tries again, and status reports a denial
 	case errors.Is(err, hsm.ErrNoNotes):
 		return fmt.Errorf("%w: %w", errNoIdentityKey, err)
 	case err != nil:
@@ -124,7 +137,11 @@ func (p *nodeFiles) unlockOffline(c Config, clusterID string) (err error) {
 		return err
 	}
 	// The driver may wait for minutes, and only its warnings say why.
-	log, err := newLogger(Log{Level: "warn", Format: c.Log.Format})
+	level := "warn"
+	if c.KeyStore.Driver == hsm.DriverSoft && c.identityUnset {
+		level = "error" // it never waits, and the server logs its warning
+	}
+	log, err := newLogger(Log{Level: level, Format: c.Log.Format})
 	if err != nil {
 		return err
 	}

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
-	"syscall"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 )
@@ -18,12 +16,14 @@ type IdentityProtection struct {
 	Encrypted int      `json:"encrypted_files"` // secret files in data_dir
 	Plaintext int      `json:"plaintext_files"`
 	Warnings  []string `json:"-"`
+
+	AwaitsBackup bool `json:"awaits_backup,omitempty"` // see encryptIdentityLater
 }
 
 // CheckIdentityProtection verifies that ks can protect and decrypt the identity of a stopped node.
 // It changes neither.
 func CheckIdentityProtection(ctx context.Context, c Config, ks hsm.KeyStore, report *hsm.Report) (out IdentityProtection, err error) {
-	out.Enabled = c.KeyStore.ProtectIdentity
+	out.Enabled = c.KeyStore.ProtectIdentity && (report.IdentityKey || !c.identityUnset)
 	var cannotEncrypt error
 	if out.Enabled {
 		if !report.IdentityKey {
@@ -42,12 +42,14 @@ func CheckIdentityProtection(ctx context.Context, c Config, ks hsm.KeyStore, rep
 	encrypted, plaintext, err := p.store.ListSecrets()
 	out.Encrypted, out.Plaintext = len(encrypted), len(plaintext)
 	if err != nil || len(encrypted) == 0 {
+		out.AwaitsBackup = out.Enabled && c.identityUnset
 		return out, cmp.Or(err, cannotEncrypt)
 	}
+	out.Enabled = c.KeyStore.ProtectIdentity
 	if _, err := p.loadIdentityKeys(ctx, c, ks, encrypted); err != nil {
 		return out, err
 	}
-	if cannotEncrypt != nil {
+	if out.Enabled && !report.IdentityKey {
 		out.Warnings = append(out.Warnings, "the identity's encryption key can be read from the token without the PIN, so encrypt the volume of data_dir: "+report.IdentityKeyWhy)
 	}
 	return out, p.loadIdentity()
@@ -60,21 +62,9 @@ func (c *Config) diskExposesKeyStore(report *hsm.Report) (warnings []string) {
 			warnings = append(warnings, product+" stores its token in files, so a copy of this machine's disk defeats protect_identity: use a hardware token")
 		}
 	}
-	if file := c.secretFile(); sameFileSystem(file, c.DataDir) {
+	if file := c.secretFile(); hostFileSystems.same(file, c.DataDir) {
 		warnings = append(warnings, fmt.Sprintf("%s unlocks the key store and is on the same file system as data_dir, so a copy of the disk includes it: "+
 			"move it to another device, or pass it as an encrypted systemd credential", file))
 	}
 	return warnings
-}
-
-func sameFileSystem(a, b string) bool {
-	var stats [2]*syscall.Stat_t
-	for i, path := range []string{a, b} {
-		info, err := os.Stat(path)
-		if err != nil {
-			return false
-		}
-		stats[i] = info.Sys().(*syscall.Stat_t)
-	}
-	return stats[0].Dev == stats[1].Dev
 }

@@ -12,15 +12,17 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/softkey"
+	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/identity"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 func TestProtectedIdentityRequiresItsKeyFile(t *testing.T) {
 	testenv.NeedServers(t)
 	c := configure(t, "n1")
-	c.KeyStore.ProtectIdentity = true
 	if _, err := Init(t.Context(), c, filepath.Join(t.TempDir(), "admin"), "test", slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +50,7 @@ func TestProtectedIdentityRequiresItsKeyFile(t *testing.T) {
 
 func TestInitPrintsKeyStoreWarnings(t *testing.T) {
 	c := configure(t, "n1")
-	c.KeyStore.ProtectIdentity = true
+	c.identityUnset = false
 	out, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +96,7 @@ func (k *identityToken) CreateIdentityKey(context.Context) error {
 
 func TestPublicIdentityKeyOnlyDecrypts(t *testing.T) {
 	c := configure(t, "n1")
-	c.KeyStore.ProtectIdentity = true
+	c.identityUnset = false
 	dir, err := disk.Open(c.DataDir, disk.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -131,10 +133,67 @@ func TestPublicIdentityKeyOnlyDecrypts(t *testing.T) {
 
 func TestCheckReportsWhyTokenHoldsNoIdentityKey(t *testing.T) {
 	c := configure(t, "n1")
-	c.KeyStore.ProtectIdentity = true
+	c.identityUnset = false
 	_, err := CheckIdentityProtection(t.Context(), c, &identityToken{}, &hsm.Report{IdentityKeyWhy: "CKR_FUNCTION_REJECTED"})
 	const want = "keystore.protect_identity: this token cannot store data objects: remove the setting: CKR_FUNCTION_REJECTED"
 	if err == nil || err.Error() != want {
 		t.Errorf("CheckIdentityProtection = %v, want %s", err, want)
 	}
+}
+
+func TestDefaultAcceptsKeyStoreThatCannotEncrypt(t *testing.T) {
+	c := configure(t, "n1")
+	dir := must(disk.Open(c.DataDir, disk.Options{}))(t)
+	defer dir.Close()
+	p := &nodeFiles{dir: dir, store: identity.NewStore(dir.Identity())}
+	for createErr, accepted := range map[error]bool{hsm.ErrNoNotes: true, hsm.ErrDenied: true, hsm.ErrUnavailable: false} {
+		if err := p.unlock(t.Context(), c, &identityToken{createErr: createErr}); (err == nil) != accepted || p.store.Encrypts() {
+			t.Errorf("unlock when CreateIdentityKey returns %v: %v", createErr, err)
+		}
+	}
+}
+
+func TestExistingNodeEncryptsAfterRaiseAndBackup(t *testing.T) {
+	enabled := lifecycle.Settings{Backup: new(lifecycle.Backup)}
+	written := []cluster.Report{{}, {BackupMS: 1}}
+	for name, c := range map[string]struct {
+		cluster lifecycle.Cluster
+		reports []cluster.Report
+		want    bool
+	}{
+		"both":               {lifecycle.Cluster{Format: command.Format10, Settings: enabled}, written, true},
+		"before the raise":   {lifecycle.Cluster{Format: command.Format9, Settings: enabled}, written, false},
+		"no backup yet":      {lifecycle.Cluster{Format: command.Format10, Settings: enabled}, written[:1], false},
+		"backups turned off": {lifecycle.Cluster{Format: command.Format10}, written, false},
+	} {
+		if got := mayEncryptIdentity(&c.cluster, func() []cluster.Report { return c.reports }); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
+func TestRunningNodeEncryptsItsIdentity(t *testing.T) {
+	testenv.NeedServers(t)
+	c := configure(t, "n1")
+	off := c
+	off.KeyStore.ProtectIdentity = false
+	must(Init(t.Context(), off, filepath.Join(t.TempDir(), "admin"), "test", slog.New(slog.DiscardHandler)))(t)
+	requireOnly := func(when string, wantEncrypted bool) {
+		t.Helper()
+		encrypted, plaintext, err := identity.NewStore(filepath.Join(c.DataDir, "identity")).ListSecrets()
+		if err != nil || (len(encrypted) > 0) != wantEncrypted || (len(plaintext) > 0) == wantEncrypted {
+			t.Fatalf("%s: encrypted %v, plaintext %v, %v", when, encrypted, plaintext, err)
+		}
+	}
+	n := start(t, c)
+	requireOnly("without a backup", false)
+	earlierCopy := n.daemon.files.store
+	noError(t, n.daemon.encryptIdentity(t.Context()))
+	noError(t, earlierCopy.WriteSecret(identity.OCSPKeyFile, must(earlierCopy.ReadSecret(identity.OCSPKeyFile))(t)))
+	requireOnly("while it runs", true)
+	n.stop(t)
+	start(t, c).stop(t)
+	requireOnly("after a restart", true)
+	start(t, off).stop(t)
+	requireOnly("with protect_identity = false", false)
 }

@@ -125,6 +125,9 @@ func checkRestoreTarget(ctx context.Context, c Config, clusterID string, log *sl
 		return c.identityUnavailable(err)
 	}
 	defer func() { err = errors.Join(err, ks.Close()) }()
+	if c.protectsIdentityByDefault() {
+		return nil // the restore does without a key
+	}
 	keeper, ok := ks.(hsm.IdentityKeeper)
 	if !ok {
 		return errNoIdentityKey

@@ -117,6 +117,9 @@ type Daemon struct {
 	spaceTrouble string
 	forecast     atomic.Pointer[disk.Forecast] // see diskForecast
 
+	backupsLeave    atomic.Bool            // see watchBackupPlace
+	identityTrouble atomic.Pointer[string] // why encryptIdentityLater fails
+
 	deprecated deprecated.Log
 }
 
@@ -194,7 +197,9 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	if err = disk.ProbeSpace(d.files.dir.Root()); err != nil { // Raft panics if it cannot store its term
 		return err
 	}
-	d.recordGuardDir()
+	if err := d.recordGuardDir(ctx); err != nil {
+		d.log.Warn("record the directory of the rollback guard", "err", err) // the next start tries again
+	}
 	if err = d.openKeyStoreAndIdentity(ctx); err != nil {
 		return err
 	}
@@ -247,6 +252,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	d.background(func() { d.forecastDisk(background) })
 	d.background(func() { tuneGC(background) })
 	d.background(func() { d.showStatus(background) })
+	d.background(func() { d.encryptIdentityLater(background) })
 	return d.startListeners(background)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/api"
 )
@@ -65,9 +66,12 @@ func networkHealth(r *cluster.NetworkReport) *health.Network {
 	return out
 }
 
-// reportRisks adds the free disk space, the state of the rollback guard and the load on the key store.
+// reportRisks adds the free disk space, the state of the rollback guard, the place of the backups and the load on the key store.
 func (d *Daemon) reportRisks(r *cluster.Report) {
 	r.DiskFree, r.Guard = d.reserve.Free(), string(d.guardState())
+	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format10 {
+		r.BackupPlace = string(d.backupPlace())
+	}
 	if signer := d.releasing.Load(); signer != nil {
 		r.Saturated = signer.QueueStats().Saturated
 	}
@@ -79,12 +83,8 @@ func (d *Daemon) guardState() health.GuardState {
 		return ""
 	case d.node.GuardUnsupported():
 		return health.GuardUnsupported
-	case d.node.Guard != nil:
-		return health.GuardPresent
-	case d.files.dir.Guarded():
-		return health.GuardDropped
 	}
-	return health.GuardUnset
+	return health.GuardPresent
 }
 
 // longestLease returns the longest lease that a node may have at present.
@@ -119,6 +119,7 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 	h.Storage.AuditDamage, h.Storage.AuditRetentionBlocked = r.AuditDamage, r.AuditRetentionBlocked
 	h.Storage.ArchiveProblem, h.Storage.ArchiveOverdue = r.ArchiveProblem, r.ArchiveOverdue
 	h.Storage.Rollback, h.BackupAt = r.Rollback, lifecycle.Instant(r.BackupMS)
+	h.Storage.BackupPlace = health.BackupPlace(r.BackupPlace)
 	h.FailingTasks = r.FailingTasks
 	h.Disk = health.DiskSpeed{Sync: r.Disk.Sync(), Slow: r.Disk.Slow, Failing: r.Disk.Failing, Volume: r.Disk.Volume, WhyLeading: r.Disk.WhyLeading,
 		HandingOver: r.Disk.HandingOver()}

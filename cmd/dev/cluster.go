@@ -152,6 +152,9 @@ func (c *Cluster) found(ctx context.Context) error {
 		return nil
 	}
 	c.Say("founding the cluster on n1")
+	if err := c.selectToken(1); err != nil {
+		return err
+	}
 	if _, err := daemon.Init(ctx, c.configs[0], c.admin(), c.version, slog.New(slog.DiscardHandler)); err != nil {
 		return err
 	}
@@ -203,6 +206,9 @@ func (c *Cluster) join(ctx context.Context, admin *client.Client, i int) error {
 		return fmt.Errorf("write the join token: %w", err)
 	}
 	defer os.Remove(path)
+	if err := c.selectToken(i); err != nil {
+		return err
+	}
 	_, err = daemon.Join(ctx, c.configs[i-1], daemon.JoinRequest{TokenFile: path, Version: c.version})
 	return err
 }

@@ -95,6 +95,15 @@ func (p *process) signal(s syscall.Signal) error {
 	return nil
 }
 
+// selectToken lets this process open the SoftHSM token of node i, if it has one. Creating the node's
+// identity needs it.
+func (o *Options) selectToken(i int) error {
+	if !exists(o.softHSMConf(i)) {
+		return nil
+	}
+	return os.Setenv("SOFTHSM2_CONF", o.softHSMConf(i))
+}
+
 // childEnv returns the environment of a server: that of this process without the variables of
 // the client, which would override the server's configuration.
 func (o *Options) childEnv(i int) []string {

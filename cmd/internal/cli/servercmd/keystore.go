@@ -187,6 +187,8 @@ func identityText(r *keyStoreReport) string {
 	switch p := r.Identity; {
 	case p.Enabled && p.Encrypted > 0 && p.Plaintext == 0:
 		return "encrypted with a key from this key store"
+	case p.AwaitsBackup:
+		return "not encrypted yet: the node encrypts it once the cluster has the newest format and a backup"
 	case p.Enabled:
 		return "not encrypted yet: the node encrypts it at its next start"
 	case p.Encrypted > 0:
@@ -194,7 +196,7 @@ func identityText(r *keyStoreReport) string {
 	case !r.IdentityKey:
 		return "not encrypted: the token cannot hold a key for protect_identity, so encrypt the volume of data_dir"
 	}
-	return "not encrypted: set protect_identity = true under [keystore]"
+	return "not encrypted: protect_identity is false"
 }
 
 // guardText says in one line whether an older copy of data_dir would be noticed.

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package daemon
+
+// onTemporaryFileSystem recognizes only the file systems of Linux.
+func onTemporaryFileSystem(string) bool { return false }

@@ -1,0 +1,84 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/background"
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// Timing of encryptIdentityLater.
+const (
+	identityCheckEvery = 10 * time.Second
+	identityRetry      = 10 * time.Minute
+)
+
+// encryptIdentityLater encrypts the plaintext identity of an existing node, as soon as
+// mayEncryptIdentity allows it. The node keeps serving meanwhile.
+func (d *Daemon) encryptIdentityLater(ctx context.Context) {
+	if !d.config.protectsIdentityByDefault() || d.files.store.Encrypts() {
+		return
+	}
+	reports := func() []cluster.Report { return d.node.Survey(ctx).Reports }
+	for ctx.Err() == nil {
+		if !mayEncryptIdentity(d.node.View().Cluster(), reports) {
+			background.Sleep(ctx, identityCheckEvery)
+			continue
+		}
+		err := d.encryptIdentity(ctx)
+		if err == nil || ctx.Err() != nil {
+			d.identityTrouble.Store(nil)
+			return
+		}
+		d.log.Warn("encrypt the node's secrets", "err", err)
+		d.identityTrouble.Store(new(background.Line(err.Error(), 300) + ". To leave it in plaintext, set protect_identity = false under [keystore]"))
+		background.Sleep(ctx, identityRetry)
+	}
+}
+
+// mayEncryptIdentity reports whether a node may start to depend on its key store. A downgrade must no
+// longer be possible, and a backup must exist, because losing all key stores would then lose all nodes.
+func mayEncryptIdentity(c *lifecycle.Cluster, reports func() []cluster.Report) bool {
+	if c == nil || c.Format < command.Format10 || c.Settings.Backup == nil {
+		return false
+	}
+	return slices.ContainsFunc(reports(), func(r cluster.Report) bool { return r.BackupMS != 0 })
+}
+
+// encryptIdentity encrypts the secret files of a running node, unless its key store cannot hold a key.
+func (d *Daemon) encryptIdentity(ctx context.Context) error {
+	keeper, ok := d.store.(hsm.IdentityKeeper)
+	if !ok {
+		return nil
+	}
+	err := keeper.CreateIdentityKey(ctx)
+	if errors.Is(err, hsm.ErrNoNotes) {
+		d.log.Info("the node's secrets stay in plaintext, because the key store cannot hold a key for them", "reason", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if d.store.Driver() == hsm.DriverPKCS11 {
+		syscall.Sync() // as in unlock
+	}
+	keys, err := keeper.IdentityKeys(ctx)
+	if err != nil {
+		return err
+	}
+	converted, err := d.files.store.StartEncrypting(keys)
+	for _, key := range keys {
+		clear(key)
+	}
+	if err == nil {
+		d.log.Info("encrypted the node's secrets; earlier copies of data_dir still expose them", "files", converted)
+	}
+	return err
+}
