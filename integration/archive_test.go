@@ -173,6 +173,17 @@ func TestArchive(t *testing.T) {
 	checkHistory(n1)
 	checkHistory(n2)
 
+	t.Log("snapshot save includes the archive")
+	cli("snapshot", "save", a.path("state.snap"), "--addr", n2.api)
+	saved, err := filepath.Glob(a.path("state.snap-archive", "*.archive"))
+	if stored, _ := filepath.Glob(n2.data("archive", "*.archive")); err != nil || len(saved) == 0 || len(saved) != len(stored) {
+		t.Errorf("saved %q, and the node has %q: %v", saved, stored, err)
+	}
+	rehearsal := must(t, nil, "restore", a.path("state.snap"), "--rehearse", "--ca", a.path("ca.pem"), "--identity", identity, "--config", n1.config, "--sign-as", a.path("admin", "admin.key"))
+	if strings.Contains(rehearsal.stderr, "archive") {
+		t.Errorf("restore --rehearse: %s", rehearsal.stderr)
+	}
+
 	t.Log("a restore brings the archive back")
 	backup := strings.TrimSpace(must(t, nil, "backup", "now", "--config", n2.config, "-o", "name").stdout)
 	a.checkOwnReportWarns()
@@ -184,7 +195,7 @@ func TestArchive(t *testing.T) {
 	if err := os.Rename(n2.data(), filepath.Join(n2.dir, "lost")); err != nil {
 		t.Fatal(err)
 	}
-	if r := must(t, nil, "restore", backup, "--identity", identity, "--config", n2.config, "--sign-as", a.path("admin", "admin.key")); strings.Contains(r.stderr, "archive") {
+	if r := must(t, nil, "restore", backup, "--ca", a.path("ca.pem"), "--identity", identity, "--config", n2.config, "--sign-as", a.path("admin", "admin.key")); strings.Contains(r.stderr, "archive") {
 		t.Errorf("restore: %s", r.stderr)
 	}
 	plugIn(t, n2)

@@ -12,7 +12,7 @@ import (
 // them, signing goes on, and an admin has new ones drawn.
 func TestGossipKeysLost(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := startPlaintext(t, 3)
 	c.createKey("ci", "")
 	file := func(n *node) string { return filepath.Join(n.data(), "identity", "gossip.keys") }
 	lose := func(nodes ...*node) {

@@ -7,6 +7,15 @@ import (
 	"testing"
 )
 
+// plaintextIdentity is the environment of a node whose secrets a test reads from its data directory.
+const plaintextIdentity = "CHANCERY_KEYSTORE_PROTECT_IDENTITY=false"
+
+// startPlaintext is startCluster for nodes with plaintextIdentity.
+func startPlaintext(t *testing.T, n int) *lab {
+	t.Helper()
+	return (&lab{env: []string{plaintextIdentity}}).startWith(t, n)
+}
+
 // startHardened is startWith for a cluster with protect_identity and signed_changes=required.
 func (c *lab) startHardened(t *testing.T, n int) *lab {
 	t.Helper()

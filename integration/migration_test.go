@@ -229,7 +229,7 @@ func (c *releaseLab) restoreBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	must(t, nil, "restore", c.backupFiles("state-*.age")[0], "--identity", c.path("backup.key"), "--evidence", c.path("backups"),
-		"--config", n.config, "--sign-as", c.path("admin", "admin.key"))
+		"--ca", c.path("ca.pem"), "--config", n.config, "--sign-as", c.path("admin", "admin.key"))
 	plugIn(t, n)
 	c.written = c.backedUp.clone()
 	c.confirmRecovery(n)

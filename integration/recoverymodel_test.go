@@ -129,7 +129,7 @@ type recoveryModel struct {
 
 func newRecoveryModel(t *testing.T, random *rand.Rand) *recoveryModel {
 	c := &lab{t: t, dir: t.TempDir(), translators: true}
-	c.env = []string{"CHANCERY_GUARD=file:" + c.path("guards")}
+	c.env = []string{"CHANCERY_GUARD=file:" + c.path("guards"), plaintextIdentity} // lostDisk is evidence only with its identity
 	t.Cleanup(c.end)
 	m := &recoveryModel{lab: c, random: random, rejoins: map[*node]int{}, crls: map[string]*crlHistory{}, started: time.Now()}
 	m.noError(os.Mkdir(c.path("guards"), 0o700))

@@ -73,7 +73,7 @@ func TestRestoreSharedKeyFromEscrow(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(t, nil, "restore", c.path("state.snap"), "--config", n.config, "--sign-as", c.path("admin", "admin.key"), "--nothing-withdrawn")
+	must(t, nil, "restore", c.path("state.snap"), "--ca", c.path("ca.pem"), "--config", n.config, "--sign-as", c.path("admin", "admin.key"), "--nothing-withdrawn")
 	c.startRestored(n)
 	c.admin.Close()
 	c.admin = c.client(n)

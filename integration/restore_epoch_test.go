@@ -16,7 +16,7 @@ import (
 // TestRestoreTwice restores one snapshot twice. A client of the first restore must notice the second.
 func TestRestoreTwice(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := startPlaintext(t, 1)
 	n, admin := c.nodes[0], c.path("admin", "admin.key")
 	env := []string{"CHANCERY_ADDRS=" + n.api, "CHANCERY_CA=" + c.path("ca.pem"), "CHANCERY_CERT=" + c.path("admin", "admin.crt"),
 		"CHANCERY_CERT_KEY=" + admin}
@@ -27,12 +27,14 @@ func TestRestoreTwice(t *testing.T) {
 	if err := os.Mkdir(c.path("evidence"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+	bundle := c.path("first-ca.pem") // startRestored replaces ca.pem
+	copyDisk(t, c.path("ca.pem"), bundle)
 	for epoch := 2; epoch <= 3; epoch++ {
 		n.Kill()
 		if err := os.Rename(n.data(), c.path("evidence", fmt.Sprint(epoch-1))); err != nil {
 			t.Fatal(err)
 		}
-		r := must(t, nil, "restore", c.path("state.snap"), "--evidence", c.path("evidence"), "--config", n.config, "--sign-as", admin)
+		r := must(t, []string{plaintextIdentity}, "restore", c.path("state.snap"), "--ca", bundle, "--evidence", c.path("evidence"), "--config", n.config, "--sign-as", admin)
 		for _, want := range []string{fmt.Sprintf("epoch %d begins", epoch), "not lifted:", "chancery key resume ci --version 1"} {
 			if !strings.Contains(r.stdout, want) {
 				t.Errorf("the plan lacks %q:\n%s", want, r.stdout)

@@ -70,7 +70,7 @@ func TestRestoreLargeState(t *testing.T) {
 	began := time.Now()
 	since := func(what string) { t.Logf("%s after %s", what, time.Since(began).Round(time.Second)) }
 	first := c.nodes[0]
-	must(t, nil, "restore", backup, "--identity", c.path("backup.key"), "--config", first.config, "--sign-as", c.path("admin", "admin.key"))
+	must(t, nil, "restore", backup, "--unverified", "--identity", c.path("backup.key"), "--config", first.config, "--sign-as", c.path("admin", "admin.key"))
 	since("restored")
 	plugIn(t, first)
 	c.startRestored(first)

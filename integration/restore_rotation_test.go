@@ -66,13 +66,15 @@ func TestRestoreLosesRotatedCA(t *testing.T) {
 		return ""
 	})
 
+	bundle := c.path("first-ca.pem") // startRestored replaces ca.pem
+	copyDisk(t, c.path("ca.pem"), bundle)
 	restore := func(file string) (plan string) {
 		t.Helper()
 		n.stop(t)
 		if err := os.RemoveAll(n.data()); err != nil {
 			t.Fatal(err)
 		}
-		plan = must(t, nil, "restore", file, "--config", n.config, "--identity", identity, "--sign-as", c.path("admin", "admin.key")).stdout
+		plan = must(t, nil, "restore", file, "--ca", bundle, "--config", n.config, "--identity", identity, "--sign-as", c.path("admin", "admin.key")).stdout
 		t.Log(plan)
 		c.startRestored(n)
 		chancery("cluster confirm-recovery --comment checked")

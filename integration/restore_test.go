@@ -81,7 +81,7 @@ func TestRestore(t *testing.T) {
 	}
 	first := c.nodes[1] // not the founder
 	restore := func(more ...string) ended {
-		return run(t, nil, append([]string{"restore", backup, "--identity", identity, "--evidence", dir, "--config", first.config}, more...)...)
+		return run(t, nil, append([]string{"restore", backup, "--identity", identity, "--evidence", dir, "--ca", c.path("ca.pem"), "--config", first.config}, more...)...)
 	}
 	if r := restore("--plan"); r.code != 0 || !strings.Contains(r.stdout, "confirm-recovery") || !strings.Contains(r.stdout, "n1, n3") ||
 		!regexp.MustCompile(`withdrawn again: +1\n`).MatchString(r.stdout) || !regexp.MustCompile(`suspended: +1\b`).MatchString(r.stdout) || !regexp.MustCompile(`lost: +5000 revoked`).MatchString(r.stdout) || !strings.Contains(r.stdout, "withdrawals-cut.age") {
@@ -166,7 +166,7 @@ func TestRestore(t *testing.T) {
 // make key pairs of their own. One old disk can still be read, and knows of a revocation.
 func TestRestoreWithoutKeyStores(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := startPlaintext(t, 3)
 	c.createKey("ci", "")
 	c.createKey("leaked", "")
 	env := []string{"CHANCERY_ADDRS=" + c.nodes[0].api, "CHANCERY_CA=" + c.path("ca.pem"), "CHANCERY_CERT=" + c.path("admin", "admin.crt"), "CHANCERY_CERT_KEY=" + c.path("admin", "admin.key")}
@@ -181,7 +181,7 @@ func TestRestoreWithoutKeyStores(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := c.nodes[0]
-	r := must(t, nil, "restore", c.path("state.snap"), "--evidence", c.path("found"), "--config", first.config, "--sign-as", c.path("admin", "admin.key"))
+	r := must(t, nil, "restore", c.path("state.snap"), "--evidence", c.path("found"), "--ca", c.path("ca.pem"), "--config", first.config, "--sign-as", c.path("admin", "admin.key"))
 	if !strings.Contains(r.stdout, "the log of n3, which is whole") || !regexp.MustCompile(`withdrawn again: +1\n`).MatchString(r.stdout) {
 		t.Errorf("the old disk shows nothing:\n%s", r.stdout)
 	}
@@ -270,7 +270,7 @@ func TestBackupTroubles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	must(t, nil, "restore", "--check", "--identity", identity, files[len(files)-1])
+	must(t, nil, "restore", "--check", "--ca", c.path("ca.pem"), "--identity", identity, files[len(files)-1])
 }
 
 // lostVersions are more than fit into one entry of the log.

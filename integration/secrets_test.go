@@ -130,7 +130,7 @@ func (s secrets) notShownBy(t *testing.T, pid int) {
 // looks for them: in logs, in what /proc shows, in the data directories, in a snapshot.
 func TestSecretsStayHidden(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 2)
+	c := startPlaintext(t, 2)
 	hidden := secrets{}
 	for _, n := range c.nodes {
 		b, err := os.ReadFile(filepath.Join(n.dir, "keystore.key"))

@@ -150,10 +150,21 @@ func (d *devCluster) signs(i int) {
 }
 
 // wipedToken takes node 2's token away, and then puts an empty one in its place. The node runs
-// without it, and opens the other one by itself.
+// without it, because its identity is in plaintext, and opens the other one by itself.
 func (d *devCluster) wipedToken(file string) {
 	t := d.t
 	t.Helper()
+	config, err := os.ReadFile(d.path("n2", "chancery.toml"))
+	if err == nil {
+		text := strings.Replace(string(config), "[keystore]\n", "[keystore]\nprotect_identity = false\n", 1)
+		err = os.WriteFile(d.path("n2", "chancery.toml"), []byte(text), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.must("dev", "kill", "2", "--dir", d.dir)
+	d.must("dev", "start", "2", "--dir", d.dir)
+	d.signs(2)
 	d.must("dev", "kill", "2", "--dir", d.dir)
 	tokens := d.path("n2", "tokens")
 	if err := os.RemoveAll(tokens); err != nil {

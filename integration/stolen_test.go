@@ -101,7 +101,7 @@ func (th *stolenNode) refused(what string, err error, because string) {
 // node, and nothing else.
 func TestStolenFollower(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := startPlaintext(t, 3)
 	c.createKey("ci", "")
 	c.leader()
 	lead := c.leader()
