@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -39,6 +40,36 @@ func (s *Service) RotateGossipKey(ctx context.Context, req Request) (Result, err
 		}
 		return &command.RotateGossipKey{Digest: digest}, []command.RowRef{state.RefCluster(c)}, nil
 	})
+}
+
+// gossipKeyTask rotates the gossip key after a node was removed or replaced, because a holder of the key
+// can disrupt the members. A member that is down meanwhile fetches the new key when it returns.
+type gossipKeyTask struct {
+	retryAt lifecycle.Instant
+}
+
+// run returns the time of the next attempt if that is before next, and otherwise next.
+func (t *gossipKeyTask) run(ctx context.Context, s *Service, v *state.View, now, next lifecycle.Instant) lifecycle.Instant {
+	c := v.Cluster()
+	heldByRemovedNode := slices.ContainsFunc(v.Nodes(), func(n *lifecycle.Node) bool {
+		return n.Status == lifecycle.Removed && (c.GossipKey == nil || c.GossipKey.Rotated.Index < n.Rev)
+	})
+	if s.gossip == nil || !heldByRemovedNode {
+		return next
+	}
+	if now < t.retryAt {
+		return min(next, t.retryAt)
+	}
+	digest, err := s.newKey(Request{}, s.gossip, c.GossipKey)
+	if err == nil {
+		_, err = s.proposeAs(ctx, systemActor, &command.RotateGossipKey{Digest: digest}, state.RefCluster(c))
+	}
+	if err == nil || ctx.Err() != nil {
+		return next
+	}
+	s.log.Warn("cannot rotate the gossip key after a removal, and will retry", "err", err)
+	t.retryAt = now.Add(lifecycle.Milliseconds(taskRetry.Milliseconds()))
+	return min(next, t.retryAt)
 }
 
 // newKey returns the digest of a new key in a ring. A dry run makes no key and uses random

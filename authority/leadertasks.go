@@ -19,14 +19,15 @@ const (
 
 // LeaderTasks does the periodic work of the leader, in one goroutine. It executes approved
 // proposals that a former leader left, ends expired ones, ends drains, raises the Format,
-// draws the first ACME secret, gives nodes the votes they were promised, and hands leadership to
-// a preferred region.
+// draws the first ACME secret, rotates the gossip key after a removal, gives nodes the votes they
+// were promised, and hands leadership to a preferred region.
 type LeaderTasks struct {
 	service *Service
 	retry   map[string]lifecycle.Instant // earliest next attempt for proposals whose execution failed
 	upgrade upgradeWatch
 	votes   voteAssigner
 	acme    acmeSecretTask
+	gossip  gossipKeyTask
 	regions regionKeeper
 }
 
@@ -79,6 +80,7 @@ func (t *LeaderTasks) RunDue(ctx context.Context, v *state.View) time.Duration {
 		next = min(next, t.raiseFormat(ctx, v, known, now))
 	}
 	next = min(t.endDrains(ctx, v, now, next), t.acme.run(ctx, s, v, now))
+	next = t.gossip.run(ctx, s, v, now, next)
 	if look := t.votes.run(ctx, s, v, now); look > 0 {
 		next = min(next, now.Add(lifecycle.Milliseconds(look.Milliseconds())))
 	}

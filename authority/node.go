@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
@@ -48,6 +47,9 @@ func (s *Service) CreateJoinToken(ctx context.Context, req Request, spec TokenSp
 	r, err := s.change(ctx, req, permission.NodeEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		place, err := spec.place(v)
 		if err != nil {
+			return nil, nil, err
+		}
+		if err := s.checkReplacement(ctx, v, place); err != nil {
 			return nil, nil, err
 		}
 		j.ExpiresAt, j.Adopts = req.SignedTime(s.Now().Add(ttl)), place.Adopts
@@ -190,66 +192,6 @@ func (s *Service) resignBeforeQuarantine(ctx context.Context, req Request, name 
 	return true
 }
 
-// RemoveSpec says which node to remove.
-type RemoveSpec struct {
-	Node     string // name
-	Reason   string
-	Lost     bool          // its key store is lost too
-	Patience time.Duration // longest wait until the node has certainly stopped signing
-
-	Compromised bool // also take its CA out of the bundle
-}
-
-// RemoveNode removes a node for good. It first quarantines the node and waits for that
-// fence. So a removed node never holds a lease, and later fences need not wait for it. Its
-// instances are lost, and what they signed still verifies. A removal changes the voters before
-// its entry is proposed, so it always needs its audit record.
-func (s *Service) RemoveNode(ctx context.Context, req Request, spec RemoveSpec) (Result, error) {
-	lead := s.ledger.Leadership()
-	if !lead.Self || !lead.Ready {
-		return Result{}, ledger.ErrNotLeader
-	}
-	if err := s.prepareRemoval(ctx, req, spec); err != nil {
-		return Result{}, s.confirmRefusal(ctx, lead, err)
-	}
-	var removal command.Body
-	r, err := s.nodeChange(ctx, req, spec.Node, func(n *lifecycle.Node) command.Body {
-		removal = &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Removed, Reason: spec.Reason, Lost: spec.Lost, Compromised: spec.Compromised}
-		if req.DryRun && n.Status == lifecycle.Member { // Apply rejects the removal before the quarantine
-			return &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Quarantined, Reason: spec.Reason}
-		}
-		return removal
-	}, func(n *lifecycle.Node) error { return s.members.RemoveServer(ctx, n.ServerID()) })
-	if r.DryRun {
-		r.Change = removal
-	}
-	return r, err
-}
-
-// prepareRemoval checks that the node can be removed, and then stops it.
-func (s *Service) prepareRemoval(ctx context.Context, req Request, spec RemoveSpec) error {
-	v := s.View()
-	if err := s.Check(ctx, v, req.Caller, permission.NodeEdit, ""); err != nil {
-		return err
-	}
-	n, err := FindNode(v, spec.Node)
-	if err != nil {
-		return err
-	}
-	if n.ID == s.ledger.NodeID() {
-		return s.handOverLeadership(ctx, req, n, "remove")
-	}
-	if err := s.checkOtherVoter(n); err != nil {
-		return err
-	}
-	// The dry run for a quarantined node waits for the fence, as the removal does. An incident
-	// response starts with a dry run and must not be delayed, so its caller handles NotFenced.
-	if n.Status == lifecycle.Removed || req.DryRun && (n.Status == lifecycle.Member || spec.Compromised) {
-		return nil
-	}
-	return s.stopNode(ctx, req, n, spec)
-}
-
 // handOverLeadership hands leadership over when this node is the one to be removed or demoted, as verb
 // says. The caller hears that this is not the leader, and asks the next one.
 func (s *Service) handOverLeadership(ctx context.Context, req Request, n *lifecycle.Node, verb string) error {
@@ -263,29 +205,6 @@ func (s *Service) handOverLeadership(ctx context.Context, req Request, n *lifecy
 		return Refuse(state.LeaderCannotLeave, "chancery node transfer-leader, then "+verb+" it", "node %s leads the cluster, and leadership could not be handed over: %v", n.Name, err)
 	}
 	return ledger.ErrNotLeader
-}
-
-// stopNode quarantines a node and waits for the fence.
-func (s *Service) stopNode(ctx context.Context, req Request, n *lifecycle.Node, spec RemoveSpec) error {
-	o := state.Outcome{Index: n.QuarantineIndex}
-	if n.Status == lifecycle.Member {
-		first := req
-		first.RequestID = "" // the id belongs to the removal
-		r, err := s.quarantineNode(ctx, first, n.Name, spec.Reason, false)
-		if err != nil {
-			return err
-		}
-		o = r.Outcome
-	}
-	wait, cancel := context.WithTimeout(ctx, spec.Patience)
-	defer cancel()
-	v, reached := s.Await(wait, o, Fenced)
-	if reached {
-		return nil
-	}
-	w := FenceStatusOf(v, v.Fence(o.Index), s.Now())
-	return Refuse(state.NotFenced, "chancery node show "+n.Name+", and repeat the command",
-		"node %s is quarantined and may hold a lease until %s: it is removed when it has certainly stopped signing", n.Name, w.FencedBy)
 }
 
 // checkOtherVoter refuses to remove or demote the only voter.

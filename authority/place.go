@@ -69,6 +69,8 @@ func checkJoin(v *state.View, t *lifecycle.JoinToken, r *command.NodeRecord) err
 // node has certainly stopped signing, because the new one may use the same key pairs. If
 // the entry join removes the node by itself, removeReplaced only changes Raft's configuration.
 func (s *Service) removeReplaced(ctx context.Context, t *lifecycle.JoinToken, heir string, join *command.Command) error {
+	s.demoteMu.Lock()
+	defer s.demoteMu.Unlock()
 	n := s.View().Node(t.Place.Replaces)
 	if n == nil || n.Status == lifecycle.Removed {
 		return nil
@@ -77,6 +79,9 @@ func (s *Service) removeReplaced(ctx context.Context, t *lifecycle.JoinToken, he
 		return Refuse(state.LeaderCannotLeave, "chancery node transfer-leader, and try again", "node %s leads the cluster and cannot be replaced meanwhile", n.Name)
 	}
 	if err := s.checkOtherVoter(n); err != nil {
+		return err
+	}
+	if err := s.checkReplacement(ctx, s.View(), t.Place); err != nil {
 		return err
 	}
 	actor, reason := "node:"+heir, fmt.Sprintf("node %s takes its place, by join token %s of %s", heir, t.ID, t.Created.By)
@@ -91,6 +96,9 @@ func (s *Service) removeReplaced(ctx context.Context, t *lifecycle.JoinToken, he
 	defer cancel()
 	if _, reached := s.Await(wait, stopped, Fenced); !reached {
 		return Refuse(state.NotFenced, "try again", "node %s may still be signing: try again in a few seconds", n.Name)
+	}
+	if err := s.checkQuorumWithout(ctx, n); err != nil { // a voter may have failed during the wait
+		return onlyQuarantined(n, err)
 	}
 	if err := s.members.RemoveServer(ctx, n.ServerID()); err != nil {
 		return fmt.Errorf("take node %s out: %w", n.Name, err)

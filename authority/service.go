@@ -43,6 +43,10 @@ type Config struct {
 	// Unavailable returns the nodes that are unreachable or whose key store has failed. It may be nil.
 	Unavailable func(context.Context) []lifecycle.NodeID
 
+	// ProbeVoter asks another node now whether it can vote. If it is nil, every voter can, and no node
+	// is known to be running.
+	ProbeVoter func(context.Context, lifecycle.NodeID) (responds, canVote bool)
+
 	// RefreshIDP asks the leader, another node, for the newest keys of an identity provider.
 	RefreshIDP func(ctx context.Context, name string) (state.Outcome, error)
 	IDPProxy   idp.Proxy
@@ -74,8 +78,8 @@ type Service struct {
 
 	approvedCRLs approvedCRLs
 
-	// demoteMu is held by DemoteNode, so that each demotion checks the quorum that the previous one left,
-	// and by reconcileVote, so that it does not restore a vote between the two steps of a demotion.
+	// demoteMu is held during a demotion, removal or replacement, so that each checks the quorum and the
+	// keys that the previous one left. It is held by reconcileVote, so that it does not restore a vote between the two steps of a demotion.
 	demoteMu sync.Mutex
 
 	upgradeMu sync.Mutex // held by NextFormatRaise, so that concurrent requests read each event once
@@ -83,6 +87,8 @@ type Service struct {
 
 	unavailable func(context.Context) []lifecycle.NodeID // may be nil
 	checkClock  func() error                             // may be nil
+
+	probeVoter func(context.Context, lifecycle.NodeID) (responds, canVote bool)
 
 	names nameRecorder
 
@@ -105,6 +111,10 @@ func New(c Config) *Service {
 		s.offered = func() Offered { return nil }
 	}
 	s.checkClock = c.CheckClock
+	s.probeVoter = c.ProbeVoter
+	if s.probeVoter == nil {
+		s.probeVoter = func(context.Context, lifecycle.NodeID) (bool, bool) { return false, true }
+	}
 	s.names.propose = c.Propose
 	s.log = cmp.Or(s.log, slog.Default())
 	s.logins = &challenges{open: map[string]challenge{}}

@@ -24,7 +24,7 @@ func (d *Daemon) startAuthority(ctx context.Context) (err error) {
 	if d.acmeRing, err = keyring.Load(keyring.ACME, d.files.store, nil, d.log); err != nil {
 		return err
 	}
-	d.service = authority.New(authority.Config{Ledger: d.node, Members: d.node, Audit: d.journal, Key: d.files.key.Signer(), Gossip: d.ring, ACME: d.acmeRing, Full: d.full.Load, Offered: d.keyStoreOffers, Unavailable: d.unavailableNodes, Propose: d.propose, RefreshIDP: d.refreshIDP, IDPProxy: d.config.idpProxy, Clock: time.Now, CheckClock: d.node.CheckClock, Logger: d.log})
+	d.service = authority.New(authority.Config{Ledger: d.node, Members: d.node, Audit: d.journal, Key: d.files.key.Signer(), Gossip: d.ring, ACME: d.acmeRing, Full: d.full.Load, Offered: d.keyStoreOffers, Unavailable: d.unavailableNodes, ProbeVoter: d.node.ProbeVoter, Propose: d.propose, RefreshIDP: d.refreshIDP, IDPProxy: d.config.idpProxy, Clock: time.Now, CheckClock: d.node.CheckClock, Logger: d.log})
 	d.reporter = &reporter{node: d.node, service: d.service, client: d.client, key: d.files.key.Signer(), cluster: d.files.member.ClusterID}
 	d.provision, err = provision.Open(provision.Config{Ledger: d.node, Store: d.store, Reporter: d.reporter,
 		NotesDir: filepath.Join(d.files.dir.Root(), "erasing"), Save: writeOwn, Reachable: d.nodeWorks, Clock: time.Now, Log: d.log,

@@ -27,6 +27,7 @@ func compromisedFlags() []cmdutil.Flag {
 // signs each change. Every action follows from the cluster's state, so a rerun continues where an
 // interrupted run stopped.
 type incident struct {
+	keepsQuorum error // the refusal of the removal's dry run, if the quorum depends on the node
 	unpublished error // of the first change that did not reach a CRL in time
 
 	s     *cmdutil.Session
@@ -67,7 +68,7 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 		if err := in.checkCallerBundle(); err != nil {
 			report.Warnings = append(report.Warnings, err.Error())
 		}
-		return report.print(s)
+		return errors.Join(report.print(s), in.keepsQuorum)
 	}
 	if err := in.checkCallerBundle(); err != nil {
 		return err
@@ -90,14 +91,19 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 // caller who cannot sign the removal can still revoke.
 func (in *incident) respond(report *incidentReport) (first error) {
 	for _, a := range in.containment() {
-		if first = in.perform(a, report); first != nil && a.kind == quarantineNode {
-			return first
+		err := in.perform(a, report)
+		if err != nil && a.kind == quarantineNode {
+			return err
 		}
+		first = cmp.Or(first, err)
 	}
 	// The node could still obtain certificates and secrets until now.
+	hadGossipKey := in.exposure.GossipKey
 	if err := in.load(in.node().ID); err != nil {
 		return cmp.Or(first, err)
 	}
+	// The leader also rotates the key after a removal. The actions must not depend on who is faster.
+	in.exposure.GossipKey = in.exposure.GossipKey || hadGossipKey
 	own := in.remaining()
 	report.Remaining = byUrgency(own, in.exposure.Steps)
 	for _, a := range in.cleanup() {
@@ -169,13 +175,19 @@ func (in *incident) loadCertificates(filter client.Option) error {
 }
 
 // checkRemovable rejects the command before it changes anything if the caller cannot remove the
-// node, or the cluster cannot do without it.
+// node, or it is the only voter. If the quorum depends on the node for now, the other actions still
+// run, and the removal fails.
 func (in *incident) checkRemovable() error {
 	if in.node().Status == lifecycle.Removed {
 		return nil
 	}
 	plan, err := in.c.RemoveNode(in.s.Ctx, in.node().ID, in.removal(), client.Plan(), client.Patience(cmdutil.LeaderTimeout))
 	if wire.CodeOf(err) == wire.NotFenced { // the quarantine of an earlier run is still taking effect
+		return nil
+	}
+	if wire.CodeOf(err) == wire.NotReady {
+		in.keepsQuorum = err
+		in.planWarnings = []string{in.node().Name + " can only be quarantined: " + cmdutil.DescribeError(err).Message}
 		return nil
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -161,14 +162,17 @@ func newCmdNodeRemove() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "remove a node from the cluster",
 		Description: `
-			The cluster waits until the node can no longer sign, and then removes it. Use --plan to
-			see which keys and certificates depend on the node.
+			The cluster waits until the node can no longer sign, removes it, and rotates the gossip
+			key. Use --plan to see which keys and certificates depend on the node.
+
+			The command refuses if the remaining voters would have no quorum. Without --lost or
+			--compromised, it also refuses if the node has the last copy of a key that is in use.
 
 			If an attacker controlled the node, add --compromised. The command then also revokes the
 			node's key pairs and the certificates that the node issued. It removes the node's CA
-			certificate from the cluster's CA bundle, and rotates the gossip key and the ACME secret.
-			Finally, it prints the steps that you must do yourself. If the command is interrupted,
-			run it again.`,
+			certificate from the cluster's CA bundle, and rotates the ACME secret. Finally, it prints
+			the steps that you must do yourself. If the quorum depends on the node, it is quarantined
+			instead of removed, and the command fails. If it fails or is interrupted, run it again.`,
 		Examples: []string{
 			"chancery node remove n2 --plan",
 			"chancery node remove n2 --lost --reason 'hardware failure'",
@@ -176,7 +180,7 @@ func newCmdNodeRemove() *cmdutil.Command {
 			"chancery node remove n2 --compromised --reason INC-4414",
 		},
 		Flags: slices.Concat([]cmdutil.Flag{
-			cmdutil.Bool("lost", "record that the node's private keys are lost, as after an HSM failure"),
+			cmdutil.Bool("lost", "record that the node's private keys are lost, as after an HSM failure, even the last copy of a key"),
 			reasonFlag(),
 			cmdutil.YesFlag(),
 			operation.FenceWaitFlag(),
@@ -202,8 +206,40 @@ func runNodeRemove(s *cmdutil.Session) error {
 		return err
 	}
 	r := wire.RemoveNode{Lost: s.Bool("lost"), Reason: s.String("reason")}
-	return operation.RunFenced(s, cmdutil.WithName(s, (*client.Client).RemoveNode, r))
+	return withQuarantineNote(s, operation.RunFenced(s, cmdutil.WithName(s, (*client.Client).RemoveNode, r)))
 }
+
+// withQuarantineNote completes the error of a removal that has quarantined its node. A signed removal
+// takes two requests, and the error of the second does not cover the first.
+func withQuarantineNote(s *cmdutil.Session, failure error) error {
+	if failure == nil || s.Bool("plan") {
+		return failure
+	}
+	info := cmdutil.DescribeError(failure)
+	if code := wire.Code(info.Code); code == wire.NotReady || code == wire.NotFenced || info.Operation != nil {
+		return failure // the leader has described the node's state
+	}
+	c, err := s.Client()
+	if err != nil {
+		return failure
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.Ctx), quarantineLookupTimeout)
+	defer cancel()
+	n, err := c.Node(ctx, s.Arg(0), client.Consistency(wire.Stale))
+	if err != nil || n.Status != lifecycle.Quarantined || n.DrainedUntil != 0 {
+		return failure
+	}
+	cause := info.Message
+	if info.Retryable { // such a message may claim that nothing was done
+		cause = info.Code
+	}
+	return &cmdutil.Error{Cause: failure, ErrorInfo: cmdutil.ErrorInfo{
+		Message: fmt.Sprintf("node %s is quarantined, but its removal did not complete: %s", n.Name, cause),
+		Hint:    strings.TrimPrefix(info.Hint+"; to keep the node instead, run chancery node quarantine "+n.Name+" --release", "; ")}}
+}
+
+// quarantineLookupTimeout limits how long withQuarantineNote delays an error.
+const quarantineLookupTimeout = 2 * time.Second
 
 func newCmdNodeTransferLeader() *cmdutil.Command {
 	return &cmdutil.Command{
