@@ -115,7 +115,10 @@ as erin principal add bot --role operator`)
 fails 'not logged in' as erin status
 as erin login --ssh-key id
 as erin status
-fails 'not a single sign-on login' as erin logout
+cp erin/token-prod login.copy
+as erin logout; as erin logout
+test ! -e erin/token-prod
+fails 'unknown or was revoked' as erin auth whoami --token-file login.copy
 jq -e '.provider.client_id == "chancery" and keys == ["provider"]' erin/prod.sso-login.json`)
 	if o.Accepts(refreshToken) {
 		t.Error("logout did not revoke the refresh token")

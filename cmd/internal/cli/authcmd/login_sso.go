@@ -140,30 +140,8 @@ func authenticateAt(s *cmdutil.Session, settings wire.LoginProvider) (sso.Tokens
 	})
 }
 
-// NewCmdLogout returns the logout command.
-func NewCmdLogout() *cmdutil.Command {
-	return &cmdutil.Command{
-		Name:     "logout",
-		Category: cmdutil.CategoryAccess,
-		Summary:  "end a single sign-on login",
-		Description: `
-			The command deletes the context's tokens and revokes its refresh token at the identity
-			provider. Certificates and console sessions stay valid. To end a login with an SSH key,
-			use 'chancery token revoke'.`,
-		Examples: []string{"chancery logout"},
-		Sentence: "Logged out of context {name}",
-		Run:      logout,
-	}
-}
-
-func logout(s *cmdutil.Session) error {
-	if file := s.ContextFile(); file != "" {
-		return cmdutil.Usagef("%s is a context file, and not a login: find its token's ID with chancery auth whoami, then run chancery token revoke ID", file)
-	}
-	contextName, file, err := ssoFile(s)
-	if err != nil {
-		return err
-	}
+// logoutOfSSO deletes the context's tokens, and revokes its refresh token.
+func logoutOfSSO(s *cmdutil.Session, file sso.File) error {
 	login, err := file.Remove(s.Ctx)
 	if err != nil {
 		return err
@@ -175,13 +153,5 @@ func logout(s *cmdutil.Session) error {
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Hint: "end the session in your account at " + login.Provider.Issuer},
 			Cause: fmt.Errorf("deleted the tokens, but cannot revoke the refresh token: %w", err)}
 	}
-	if s.Profile.Cert != "" || s.Profile.TokenFile != "" && s.Profile.TokenFile != string(file) {
-		// Success would suggest that commands are no longer authenticated.
-		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{
-			Message: "commands still use " + cmp.Or(s.Profile.TokenFile, s.Profile.Cert) + ", which is not a single sign-on login",
-			Hint:    "to revoke an API token, find its ID with chancery auth whoami, then run chancery token revoke ID"}}
-	}
-	s.Announce(s.Summary(contextName))
-	s.Receiptf("logged out of context %s", contextName)
 	return nil
 }
