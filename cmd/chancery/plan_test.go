@@ -41,7 +41,7 @@ var nonDestructive = []string{
 	"key policy set", "key reassign", "key rewrap", "key rotate", "key show", "key status", "key versions", "key wait",
 	"keystore check", "keystore create-key-file", "keystore orphans", "keystore serve",
 	"log dump", "log list", "log show", "log statement", "log verify", "login",
-	"logout", // it changes nothing in the cluster
+	"logout", // it ends only the caller's own login
 	"node list", "node promote", "node show", "node token", "node transfer-leader", "node wait",
 	"operations list", "operations show", "principal grant", "principal list", "principal rescue", "principal show",
 	"profile check", "profile list", "profile set", "profile show", "proposal approve", "proposal list", "proposal show",

@@ -83,7 +83,7 @@ func newPeerFixture(t *testing.T) *peerFixture {
 	}
 	f.setup(t, "/v1/nodes/drained/quarantine?wait=committed", `{"reason":"test","drain":"1d"}`)
 	f.setup(t, "/v1/nodes/quarantined/quarantine?wait=committed", `{"reason":"test"}`)
-	f.setup(t, "/v1/nodes/removed/remove?wait=committed&within=60s", `{"reason":"test"}`)
+	f.setup(t, "/v1/nodes/removed/remove?wait=committed&within=60s", `{"reason":"test","lost":true}`)
 	f.extendSigningDeadlines(t)
 	return f
 }
