@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -100,6 +101,7 @@ func (r *racing) Propose(ctx context.Context, cmd *command.Command) (state.Outco
 
 // members notes what was asked of the Raft configuration.
 type members struct {
+	agree   []string // the voters that sign the move of a vote
 	calls   []string
 	fail    error
 	servers map[string]bool
@@ -122,6 +124,19 @@ func (m *members) TransferLeadership(_ context.Context, to lifecycle.NodeID) err
 }
 func (m *members) Servers() (map[string]bool, error)      { return m.servers, nil }
 func (m *members) Heard(id lifecycle.NodeID) ledger.Heard { return m.heard[id] }
+
+// SignVoteMove signs with the keys of the nodes in m.agree.
+func (m *members) SignVoteMove(_ context.Context, v *state.View, silent, spare lifecycle.NodeID) (signatures [][]byte, err error) {
+	statement := command.VoteMoveStatement(v.Cluster(), v.Node(silent), v.Node(spare))
+	for _, name := range m.agree {
+		signature, err := sshsign.SignWith(ledgertest.NodeKey(name), command.NodeNamespace, statement)
+		if err != nil {
+			return nil, err
+		}
+		signatures = append(signatures, signature)
+	}
+	return signatures, nil
+}
 
 type fixture struct {
 	full    bool // the disk is

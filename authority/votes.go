@@ -29,8 +29,7 @@ const (
 
 // voteAssigner gives votes to the nodes that were promised one, and repairs what an
 // interrupted change of members has left. It never removes a node: one that was silent may
-// come back, and is then a spare. Under signed_changes=required it takes no vote away, and
-// status prints the admin's commands instead.
+// come back, and is then a spare.
 type voteAssigner struct {
 	mismatchSince map[string]lifecycle.Instant // servers whose row in the node table differs from Raft's configuration
 	failureLogged map[lifecycle.NodeID]bool    // so that repeated failures are logged once
@@ -48,7 +47,7 @@ func (a *voteAssigner) run(ctx context.Context, s *Service, v *state.View, now l
 		next = voteInterval
 	}
 	for _, n := range v.Nodes() {
-		if n.Vote == "" || n.Status != lifecycle.Member || n.Voter || n.Vote == lifecycle.VoteSpare && v.Cluster().Settings.RequiresSignatures() {
+		if n.Vote == "" || n.Status != lifecycle.Member || n.Voter {
 			continue
 		}
 		next = voteInterval
@@ -57,8 +56,8 @@ func (a *voteAssigner) run(ctx context.Context, s *Service, v *state.View, now l
 		}
 		if n.Vote == lifecycle.VoteSoon {
 			a.giveVote(ctx, s, v, n)
-		} else if from := silentVoter(s, v, n); from != nil && a.giveVote(ctx, s, v, n) {
-			a.takeVote(ctx, s, from)
+		} else if from := silentVoter(s, v, n); from != nil {
+			a.logResult(s, n, "move the vote of "+from.Name+" to a spare", s.moveVote(ctx, v, from, n))
 		}
 		break // one change at a time: the next check sees its result
 	}
@@ -94,13 +93,35 @@ func silentVoter(s *Service, v *state.View, spare *lifecycle.Node) *lifecycle.No
 }
 
 // giveVote gives a node a vote, first in Raft's configuration and then in the node table.
-func (a *voteAssigner) giveVote(ctx context.Context, s *Service, v *state.View, n *lifecycle.Node) bool {
+func (a *voteAssigner) giveVote(ctx context.Context, s *Service, v *state.View, n *lifecycle.Node) {
 	err := s.members.AddVoter(ctx, n.ServerID(), n.Addrs.Node)
 	if err == nil {
 		err = s.proposeForVoters(ctx, v, s.commandOf(systemActor, &command.SetNodeRoles{ID: n.ID, Voter: true, Signer: n.Signer}))
 	}
 	a.logResult(s, n, "give a node its vote", err)
-	return err == nil
+}
+
+// moveVote gives the vote of a silent voter to a spare, and the voter becomes a spare. One entry
+// changes both rows. If the move is interrupted, reconcileServers repairs Raft's configuration.
+func (s *Service) moveVote(ctx context.Context, v *state.View, silent, spare *lifecycle.Node) error {
+	cmd := s.commandOf(systemActor, &command.SetNodeRoles{ID: spare.ID, Voter: true, Signer: spare.Signer, Replaces: silent.ID})
+	if v.Cluster().Settings.RequiresSignatures() {
+		signatures, err := s.members.SignVoteMove(ctx, v, silent.ID, spare.ID)
+		if err != nil {
+			return err
+		}
+		cmd.Header.Signatures = signatures
+	}
+	if err := state.DryRun(v, cmd).Err(); err != nil {
+		return err
+	}
+	if err := s.members.AddVoter(ctx, spare.ServerID(), spare.Addrs.Node); err != nil {
+		return err
+	}
+	if err := s.proposeForVoters(ctx, v, cmd); err != nil {
+		return err
+	}
+	return s.members.DemoteVoter(ctx, silent.ServerID())
 }
 
 // proposeForVoters proposes a command of state.ClassVoters that was planned on v. If the nodes or
@@ -112,15 +133,6 @@ func (s *Service) proposeForVoters(ctx context.Context, v *state.View, cmd *comm
 	}
 	_, err := s.propose(ctx, cmd)
 	return err
-}
-
-// takeVote takes the vote of a silent node, which becomes a spare.
-func (a *voteAssigner) takeVote(ctx context.Context, s *Service, n *lifecycle.Node) {
-	err := s.members.DemoteVoter(ctx, n.ServerID())
-	if err == nil {
-		err = s.proposeForVoters(ctx, s.View(), s.commandOf(systemActor, &command.SetNodeRoles{ID: n.ID, Signer: n.Signer, Vote: lifecycle.VoteSpare}))
-	}
-	a.logResult(s, n, "take the vote of a node that is not heard", err)
 }
 
 func (a *voteAssigner) logResult(s *Service, n *lifecycle.Node, what string, err error) {

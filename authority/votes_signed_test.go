@@ -29,13 +29,23 @@ func newSignedVoters(t *testing.T) (*ledgertest.Ledger, []*lifecycle.Node, *memb
 	return l, nodes, m, authority.New(authority.Config{Ledger: l, Members: m, Audit: &recorder{ledger: l}, Clock: l.Clock().Now, Logger: slog.New(slog.DiscardHandler)})
 }
 
-func TestSpareWaitsForAdminUnderSignedChanges(t *testing.T) {
+func TestSpareTakesVoteWithVotersSignatures(t *testing.T) {
 	l, nodes, m, s := newSignedVoters(t)
 	silent, spare := nodes[2], nodes[3]
 	m.heard[silent.ID] = ledger.Heard{Silent: time.Hour}
+	m.agree = []string{"node1", "spare"}
 	authority.NewLeaderTasks(s).RunDue(ctx, l.View())
 	if v := l.View(); len(m.calls) > 0 || !v.Node(silent.ID).Voter || v.Node(spare.ID).Voter {
-		t.Errorf("Raft got %q, and the voters are %+v", m.calls, v.Voters())
+		t.Fatalf("without a majority, Raft got %q, and the voters are %+v", m.calls, v.Voters())
+	}
+
+	m.agree = []string{"node1", "node2"}
+	authority.NewLeaderTasks(s).RunDue(ctx, l.View())
+	if want := []string{"voter " + spare.ServerID(), "demote " + silent.ServerID()}; !slices.Equal(m.calls, want) {
+		t.Errorf("Raft got %q, want %q", m.calls, want)
+	}
+	if v := l.View(); v.Node(silent.ID).Voter || !v.Node(spare.ID).Voter || v.Cluster().Rejected != nil {
+		t.Errorf("got the voters %+v and the rejected entries %+v", v.Voters(), v.Cluster().Rejected)
 	}
 }
 

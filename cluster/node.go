@@ -138,6 +138,7 @@ type Node struct {
 	leaving     atomic.Pointer[string] // why no further lease is requested
 	differs     atomic.Bool            // a node with another state has asked this leader for a lease since the last checkpoint
 	survey      surveyor
+	silence     silence
 	releases    *coalescer[uint64] // runs waitForReleases: the newest index that all release checks use
 	endedRights seenRights
 	leaseGrants leaseGrants
@@ -271,6 +272,7 @@ func Start(c Config) (*Node, error) {
 	n.running.Go(func() { n.keepGuard(ctx) })
 	n.running.Go(func() { n.keepCommitIndex(ctx) })
 	n.running.Go(func() { n.keepEpoch(ctx) })
+	n.running.Go(func() { n.watchSilence(ctx) })
 	n.running.Go(func() { n.replaceSlowLeader(ctx) })
 	n.probeDisks(ctx)
 	return n, nil

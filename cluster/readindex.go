@@ -248,7 +248,7 @@ func (n *Node) HandleConfirm(ctx context.Context, from lifecycle.NodeID, req Con
 	}
 	resp := ConfirmResp{Nonce: req.Nonce, Node: n.ID, Server: string(n.serverID), Report: n.report()}
 	if req.SignAsVoter != nil {
-		resp.Voter = n.signAsVoter()
+		resp.Voter = n.signAsVoter(*req.SignAsVoter)
 	}
 	if req.SignMark != nil {
 		resp.Mark = n.signMark(*req.SignMark)

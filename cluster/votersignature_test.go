@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -22,6 +23,39 @@ func testVotersSignClockReadings(t *testing.T) {
 	l.eventually("the clock to advance", func() bool { return l.leader().node.Load().View().Clock() >= want })
 	if rejected := l.leader().node.Load().View().Cluster().Rejected; rejected != nil {
 		t.Errorf("an honest leader's entry was rejected: %+v", rejected)
+	}
+}
+
+func TestVotersSignMoveOnlyAfterOwnSilence(t *testing.T) {
+	simulate(t, testVotersSignMoveOnlyAfterOwnSilence)
+}
+
+func testVotersSignMoveOnlyAfterOwnSilence(t *testing.T) {
+	l := newCluster(t, 3)
+	leader := l.leader()
+	witness, silent, spare := l.others(leader)[0], l.others(leader)[1], l.join()
+	l.must(&command.SetNodeRoles{ID: spare.id, Vote: lifecycle.VoteSpare})
+	l.setSignedChanges(lifecycle.SignaturesRequired, l.all()...)
+	n := leader.node.Load()
+	signMove := func(from *member) ([][]byte, error) { return n.SignVoteMove(t.Context(), n.View(), from.id, spare.id) }
+
+	silent.stop()
+	time.Sleep(2 * silenceProbeInterval)
+	leader.jump.Add(int64(ledger.MaxVoterSilence))
+	if _, err := signMove(silent); !errors.Is(err, errTooFewSignatures) {
+		t.Fatalf("only the leader has waited long enough: got %v", err)
+	}
+	witness.jump.Add(int64(ledger.MaxVoterSilence))
+	if _, err := signMove(witness); !errors.Is(err, errTooFewSignatures) {
+		t.Fatalf("a voter that responds: got %v", err)
+	}
+	if signatures, err := signMove(silent); err != nil || len(signatures) != 2 {
+		t.Fatalf("got %d signatures, %v; want 2", len(signatures), err)
+	}
+	silent.start()
+	time.Sleep(2 * silenceProbeInterval)
+	if _, err := signMove(silent); !errors.Is(err, errTooFewSignatures) {
+		t.Errorf("a voter that is back: got %v", err)
 	}
 }
 

@@ -88,8 +88,11 @@ func (f *faultyCluster) changeMembership(t *testing.T) {
 
 	v := f.view()
 	old, spare := v.Node(n3), v.NodeByName("spare")
+	if _, err := f.n1.node.SignVoteMove(ctx, v, n3, spare.ID); err == nil {
+		t.Fatal("the voters signed away the vote of n3, which responds")
+	}
 	try("a move to the spare", state.SignatureRequired, &command.SetNodeRoles{ID: spare.ID, Voter: true, Replaces: n3},
-		sign(command.VoteMoveStatement(v.Cluster(), old, spare), f.n1, f.n2))
+		sign(command.VoteMoveStatement(v.Cluster(), old, spare), f.n1))
 
 	update := &command.UpdateNode{ID: n3, Addrs: old.Addrs, MaxFormat: old.MaxFormat, Incarnation: "0123456789abcdef"}
 	base, _, _ := v.StatementBase(update)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // Membership changes who replicates the log. Every method works on the leader
@@ -26,6 +27,9 @@ type Membership interface {
 	Servers() (map[string]bool, error)
 	// Heard is what the leader knows of how a member is.
 	Heard(lifecycle.NodeID) Heard
+	// SignVoteMove returns the signatures of a majority of v's voters over command.VoteMoveStatement.
+	// A voter signs only if the silent voter has not responded to it for MaxVoterSilence.
+	SignVoteMove(ctx context.Context, v *state.View, silent, spare lifecycle.NodeID) ([][]byte, error)
 }
 
 // Heard is how a member is, as far as the leader has heard since it leads.

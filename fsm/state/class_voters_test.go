@@ -128,9 +128,14 @@ func TestRescueRequiresMajoritySignatures(t *testing.T) {
 	c.expect("delayed with a new time", state.SignatureRequired, head, rescue.Command())
 }
 
-// Format 5 accepts a move that a majority has signed.
+// Formats 5 and 10 accept a move that a majority has signed.
 func TestVoteChangesWithoutCaller(t *testing.T) {
-	c := newVoterClusterIn(t, command.Format5)
+	t.Run("format 5", func(t *testing.T) { testVoteChangesWithoutCaller(t, command.Format5) })
+	t.Run("format 10", func(t *testing.T) { testVoteChangesWithoutCaller(t, command.Format10) })
+}
+
+func testVoteChangesWithoutCaller(t *testing.T, format uint64) {
+	c := newVoterClusterIn(t, format)
 	id := func(name string) lifecycle.NodeID { return c.node(name).ID }
 	for name, body := range map[string]*command.SetNodeRoles{
 		"demote a voter":        {ID: id("node2"), Signer: true, Vote: lifecycle.VoteSpare},
@@ -208,7 +213,7 @@ func TestOnlyAnAdminTakesAVote(t *testing.T) {
 			return cmd.Header, cmd.Body
 		}, result{}, result{}},
 	} {
-		for format, want := range map[uint64]result{command.Format5: tc.format5, command.Format6: tc.format6} {
+		for format, want := range map[uint64]result{command.Format5: tc.format5, command.Format6: tc.format6, command.Format9: tc.format6} {
 			c := newVoterClusterIn(t, format)
 			head, body := tc.entry(c)
 			if o := state.DryRun(c.View(), &command.Command{Header: head, Body: body}); o.Code != want.dryRun {

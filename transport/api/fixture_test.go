@@ -92,6 +92,10 @@ func (m *members) TransferLeadership(_ context.Context, to lifecycle.NodeID) err
 func (m *members) Servers() (map[string]bool, error)   { return nil, nil }
 func (m *members) Heard(lifecycle.NodeID) ledger.Heard { return ledger.Heard{} }
 
+func (m *members) SignVoteMove(context.Context, *state.View, lifecycle.NodeID, lifecycle.NodeID) ([][]byte, error) {
+	return nil, errors.New("no voter is silent")
+}
+
 // drawn are gossip keys that are all the same.
 type drawn struct{}
 

@@ -113,7 +113,7 @@ func runNodeRebuild(c *cli.Context) error {
 // rolesText describes what a new member may do.
 func rolesText(w daemon.Welcome) string {
 	vote := map[lifecycle.Vote]string{"": "without a vote", lifecycle.VoteSoon: "becomes a voter once it has caught up",
-		lifecycle.VoteSpare: "replaces any voter that is unreachable for 15 minutes (with signed_changes=required, an admin must promote it)"}[w.Vote]
+		lifecycle.VoteSpare: "replaces any voter that is unreachable for 15 minutes"}[w.Vote]
 	if w.Signer {
 		return ", may sign, and " + strings.Replace(vote, "without", "is without", 1)
 	}
