@@ -140,7 +140,7 @@ func TestPlan(t *testing.T) {
 		{name: "same file", file: cluster, opts: Options{Prune: true}},
 		{name: "omitted fields", file: "[settings]\n[keys.web]\n[issuers.corp]\n[principals.bot]\n[idps.ci]"},
 		{name: "other spellings", file: `
-			settings = { lease = "3000ms", request_age = "default", timing = "Local", signed_changes = "optional", audit_retention = "forever", backup = {} }
+			settings = { lease = "3000ms", request_age = "default", timing = "Local", audit_retention = "forever", backup = {} }
 			keys.web = { purpose = "TOKEN", alg = "es256", policy = { max_ttl = "900s" } }
 			issuers.corp.permit_dns = ["B.test", "a.test"]
 			profiles.web = { extended_usage = ["clientAuth", "serverAuth"], store = true, common_name = "none", backdate = "300s", names = [{ requester = "*", dns = ["*.test"] }] }

@@ -22,7 +22,6 @@ var zeroWords = map[string]string{
 	"every":                 "default",
 	"keep":                  "default",
 	"timing":                lifecycle.TimingLocal,
-	"signed_changes":        string(lifecycle.SignaturesOptional),
 	"audit_retention":       "forever",
 	"certificate_retention": "forever",
 	"common_name":           "none",

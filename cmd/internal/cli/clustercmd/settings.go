@@ -144,7 +144,7 @@ func Settings() []Setting {
 		{"checkpoint_every", "how often the nodes check that they all have the same data", defaults.CheckpointEvery.String()},
 		{"insecure_trust_anchors", "whether remote clients may fetch root certificates and public keys over plain HTTP, where an attacker could replace them", "false"},
 		{"approvals", "rules that specify which changes require approval, and from whom. Set them with --file", "none"},
-		{"signed_changes", "whether callers must sign requests that can grant more access, such as adding a role: 'optional' or 'required'. Callers sign with an SSH key or a client certificate's key. With 'required', every node rejects such a request if it is unsigned", string(lifecycle.SignaturesOptional)},
+		{"signed_changes", "whether callers must sign requests that can grant more access, such as adding a role: 'optional' or 'required'. Callers sign with an SSH key, or with the key of a client certificate or token. With 'required', every node rejects such a request if it is unsigned", string(lifecycle.SignaturesRequired)},
 		{"break_glass", "comma-separated admins who may bypass approval rules with --break-glass. Each bypass is logged as an event", "none"},
 		{"webhooks", "endpoints that receive signed events or Slack messages, each with a name, url and kinds, and optionally a format, owners, notice and ca. Set them with --file", "none"},
 		{"backup", "backup interval, retention and encryption recipients, such as " +

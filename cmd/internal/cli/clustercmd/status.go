@@ -102,7 +102,7 @@ func showStatus(s *cmdutil.Session) error {
 	}
 	s.Warn(st.Warnings)
 	v := clusterStatusView(st, s.Format)
-	v.Summary = statusSummary(st, s.IsDevelopment(st.Cluster))
+	v.Summary = statusSummary(st)
 	return s.Print(v)
 }
 
@@ -172,9 +172,6 @@ func statusText(st *wire.Status, wide bool) string {
 	fmt.Fprintf(&b, "voters %d, reachable %d, %s\n", st.Quorum.Voters, st.Quorum.Reachable, canLoseText(st))
 	fmt.Fprintf(&b, "keys %d, overdue %d, without an active version %d; open proposals %d\n", st.Keys.Total, st.Keys.Overdue, st.Keys.WithoutActive, st.OpenProposals)
 	writeFormatRaise(&b, st)
-	if st.SignedChanges == lifecycle.SignaturesOptional {
-		b.WriteString(optionalSignaturesWarning + "\n")
-	}
 	fmt.Fprintf(&b, "answered by %s as of %s (%s), entry %d; last snapshot %s\n\n", st.AnsweredBy, output.Time(st.AsOf), st.Freshness, st.Position.Index, output.Time(st.LastSnapshotAt))
 	for _, f := range st.OpenFences {
 		fmt.Fprintf(&b, "open fence: %s\n", fenceText(&f))

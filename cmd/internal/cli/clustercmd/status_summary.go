@@ -6,12 +6,11 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// statusSummary is the status in the text format. A development cluster gets no advice about production.
-func statusSummary(st *wire.Status, development bool) *output.Summary {
+// statusSummary is the status in the text format.
+func statusSummary(st *wire.Status) *output.Summary {
 	sum := &output.Summary{Table: nodeTable(st.Nodes)}
 	switch code, _ := statusVerdict(st); code {
 	case checkFine:
@@ -44,13 +43,8 @@ func statusSummary(st *wire.Status, development bool) *output.Summary {
 	for line := range strings.Lines(raise.String()) {
 		sum.Warn(strings.TrimSpace(line))
 	}
-	if st.SignedChanges == lifecycle.SignaturesOptional && !development {
-		sum.Warn(optionalSignaturesWarning)
-	}
 	return sum
 }
-
-const optionalSignaturesWarning = "signed changes are optional, so one compromised voter can grant access: chancery cluster set signed_changes=required --plan"
 
 func redundancySentence(st *wire.Status) string {
 	noun := "node"

@@ -45,7 +45,7 @@ func TestHeadlineClaimsSurvivalOnlyWhileClusterWorks(t *testing.T) {
 			st.Nodes = append(st.Nodes, wire.NodeStatus{Roles: []string{"voter", "signer"}})
 		}
 		edit(st)
-		if got := statusSummary(st, true).Sentence; !strings.HasSuffix(got, want) {
+		if got := statusSummary(st).Sentence; !strings.HasSuffix(got, want) {
 			t.Errorf("got %q, want it to end with %q", got, want)
 		}
 	}
