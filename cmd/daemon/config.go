@@ -153,6 +153,9 @@ type Log struct {
 // developmentMark is in every configuration file that chancery dev has written.
 const developmentMark = "# made by chancery dev"
 
+// DevelopmentBackupDir is the default of backup.dir in such a file, relative to it.
+const DevelopmentBackupDir = "backup"
+
 // maxConfigBytes is the longest configuration file.
 const maxConfigBytes = 1 << 20
 
@@ -202,8 +205,11 @@ func LoadConfig(path string, environ []string) (Config, error) {
 	}
 	c.development = strings.Contains(text, developmentMark)
 	c.identityUnset = !isSet("keystore", "protect_identity")
-	if c.defaultBackupDir = !isSet("backup", "dir"); c.defaultBackupDir && !c.development {
+	if c.defaultBackupDir = !isSet("backup", "dir"); c.defaultBackupDir {
 		c.Backup.Dir = installedBackupDir(base, c.DataDir)
+		if c.development {
+			c.Backup.Dir = filepath.Join(base, DevelopmentBackupDir)
+		}
 	}
 	if err := c.applyPeerDefaults(); err != nil {
 		return c, err

@@ -93,6 +93,9 @@ func (c *Cluster) setUp(ctx context.Context) error {
 		if err := c.layOut(i, given); err != nil {
 			return err
 		}
+		if err := os.MkdirAll(filepath.Join(c.node(i), daemon.DevelopmentBackupDir), 0o700); err != nil {
+			return fmt.Errorf("create the backup directory of %s: %w", nodeName(i), err)
+		}
 		conf, err := daemon.LoadConfig(c.config(i), nil)
 		if err != nil {
 			return err
@@ -155,7 +158,11 @@ func (c *Cluster) found(ctx context.Context) error {
 	if err := c.selectToken(1); err != nil {
 		return err
 	}
-	if _, err := daemon.Init(ctx, c.configs[0], c.admin(), c.version, slog.New(slog.DiscardHandler)); err != nil {
+	public, err := c.throwawayKit()
+	if err != nil {
+		return err
+	}
+	if _, err := daemon.InitWithKit(ctx, c.configs[0], public, c.admin(), c.version, slog.New(slog.DiscardHandler)); err != nil {
 		return err
 	}
 	return nil
