@@ -72,7 +72,7 @@ func TestRunbooksAreShort(t *testing.T) {
 // runbook is the commands of one section of a page.
 type runbook []step
 
-// readRunbooks returns the runbooks by link, such as "backups.md#enable-backups".
+// readRunbooks returns the runbooks by link, such as "backups.md#test-a-restore".
 func readRunbooks(t *testing.T) map[string]runbook { return readSections(t, "operations") }
 
 // readSections is readRunbooks for any directory of docs.

@@ -3,6 +3,7 @@
 package daemon
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -19,6 +20,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -117,6 +119,13 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 	leaveUnfinished(t, n1, attemptCreate)
 	leaveUnfinished(t, n2, "0123456789abcdef")
 
+	public := must(kit.CreateThrowaway(t.TempDir()))(t)
+	installKit := func(n Config) {
+		noError(t, public.WriteFile(filepath.Join(filepath.Dir(n.Cluster.AdminCert), kit.PublicFileName)))
+	}
+	installKit(n2)
+	installKit(n3)
+
 	stop1 := runInBackground(t, n1)
 	runInBackground(t, n2)
 	awaitNotReady(t, n1, "waiting for "+n3.Advertise.Node)
@@ -124,6 +133,8 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 	runInBackground(t, n3)
 	awaitNotReady(t, n1, "different secret")
 	noError(t, os.WriteFile(n3.Cluster.SecretFile, []byte(testClusterSecret), 0o600))
+	awaitNotReady(t, n1, "kit.pub differs")
+	installKit(n1)
 	formed := c.awaitFormed(t)
 	for i, peer := range c.peers {
 		if r := bootstrap.Query(t.Context(), c.secret, c.peers[:1], bootstrap.Request{From: peer})[0]; r.Err != nil || r.Status.Invitation != "" {
@@ -142,6 +153,9 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 	admin := must(client.New(client.Config{Addrs: []string{n2.Advertise.API, n3.Advertise.API}, CAFile: writeTemp(t, formed.CABundle),
 		CertFile: n1.Cluster.AdminCert, KeyFile: c.adminKey, Timeout: authzTimeout}))(t)
 	defer admin.Close()
+	if got := must(admin.Cluster(t.Context()))(t); got.Kit == nil || !bytes.Equal(got.Kit.EscrowKey, public.EscrowKey) || got.Settings.Backup == nil {
+		t.Errorf("the cluster has the kit %+v and the backups %+v", got.Kit, got.Settings.Backup)
+	}
 	token := must(admin.CreateJoinToken(t.Context(), wire.CreateJoinToken{Replace: "n1"}))(t)
 	noError(t, os.WriteFile(n1.Cluster.JoinTokenFile, []byte(token.Token), 0o600))
 	if again := c.awaitFormed(t); again.ClusterID != formed.ClusterID {

@@ -89,8 +89,7 @@ install_node_with_defaults() {
 	sudo -- /usr/share/chancery/setup-node node
 }
 
-# apply_online_root creates the CAs of a cluster without a kit: a root on one node, and an issuing CA
-# with a key pair for each node.
+# apply_online_root creates the CAs of a cluster without an offline root.
 apply_online_root() {
 	cat >online.toml <<-'END'
 		[settings]
