@@ -27,7 +27,7 @@ import (
 // is imported, or adopted if Object is set too. Public keys are DER SubjectPublicKeyInfo.
 type SharingSpec struct {
 	Nodes       []string // empty = every signer
-	EscrowKey   []byte
+	EscrowKey   []byte   // empty = the kit's, unless the key exists already
 	NoEscrow    bool
 	PublicKey   []byte
 	Object      string   // PKCS#11 URI
@@ -120,8 +120,12 @@ func planSharing(v *state.View, spec *SharingSpec, alg lifecycle.Algorithm, bits
 			return nil, Refuse(state.Invalid, "openssl genrsa -out escrow.key 3072 && openssl pkey -in escrow.key -pubout -out escrow.pub", "invalid escrow key: %v", err)
 		}
 		c.EscrowKey = spec.EscrowKey
-	case !spec.NoEscrow && !external:
-		return nil, Refuse(state.Invalid, "add --escrow FILE with an RSA public key, or --no-escrow", "a shared key requires a decision about escrow: without it, no other node can ever receive the key")
+	case spec.NoEscrow, external:
+	case v.Cluster().EscrowKey() == nil:
+		return nil, Refuse(state.Invalid, "give the cluster a kit, as chancery status describes; or add --escrow FILE with an RSA public key, or --no-escrow",
+			"the cluster has no kit, so a shared key requires a decision about escrow: without it, no other node can ever receive the key")
+	default:
+		c.EscrowKey, c.KitEscrow = v.Cluster().EscrowKey(), true
 	}
 	if len(spec.PublicKey) == 0 {
 		return c, nil
@@ -354,10 +358,31 @@ func (p *Peer) AnnounceTransportKey(ctx context.Context, c *command.AnnounceTran
 	if err != nil {
 		return state.Outcome{}, err
 	}
-	if key, err := envelope.ParseRecipient(c.SPKI); err != nil || key.N.BitLen() != hsm.TransportBits {
-		return state.Outcome{}, Refuse(state.Invalid, "", "a transport key must be RSA with %d bits", hsm.TransportBits)
+	if err := checkTransportKey(c.SPKI); err != nil {
+		return state.Outcome{}, err
 	}
 	return p.s.proposeStatement(ctx, n, c, p.signature)
+}
+
+// RegisterTransportKey records the node's reusable transport key, or why it cannot share keys.
+func (p *Peer) RegisterTransportKey(ctx context.Context, c *command.RegisterTransportKey) (state.Outcome, error) {
+	n, err := p.admit(ctx, "transfer.announce", c.Node)
+	if err != nil {
+		return state.Outcome{}, err
+	}
+	if len(c.SPKI) > 0 {
+		if err := checkTransportKey(c.SPKI); err != nil {
+			return state.Outcome{}, err
+		}
+	}
+	return p.s.proposeStatement(ctx, n, c, p.signature)
+}
+
+func checkTransportKey(spki []byte) error {
+	if key, err := envelope.ParseRecipient(spki); err != nil || key.N.BitLen() != hsm.TransportBits {
+		return Refuse(state.Invalid, "", "a transport key must be RSA with %d bits", hsm.TransportBits)
+	}
+	return nil
 }
 
 // DealKey records a shared key that the node has generated, and its envelopes.

@@ -11,22 +11,31 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// checkHoldersAvailable rejects a new shared key if one of its holders cannot receive it now. The
-// key is dealt to all holders or to none, so it would only block its name until the timeout.
+// checkHoldersAvailable handles the holders of a new shared key that are down. One with a reusable
+// transport key gets its envelope when it returns. Any other would block the key until the timeout,
+// because a key is dealt to all holders or to none: it is removed from c if the key has the default
+// custody, and otherwise the key is rejected.
 func (s *Service) checkHoldersAvailable(ctx context.Context, v *state.View, c *command.CreateKey) error {
 	if c.Sharing == nil || c.Sharing.Provenance == lifecycle.Adopted || s.unavailable == nil {
 		return nil
 	}
 	unavailable := s.unavailable(ctx)
 	var down, up []string
+	var receivers []command.Intent
 	for _, in := range c.Instances {
-		if name := v.Node(in.Node).Name; slices.Contains(unavailable, in.Node) {
-			down = append(down, name)
-		} else {
+		name := v.Node(in.Node).Name
+		if !slices.Contains(unavailable, in.Node) {
 			up = append(up, name)
+			receivers = append(receivers, in)
+			continue
+		}
+		down = append(down, name)
+		if c.Sharing.Provenance == lifecycle.Dealt && v.UsableTransportKey(in.Node) != nil {
+			receivers = append(receivers, in)
 		}
 	}
-	if len(down) == 0 {
+	if len(up) > 0 && (len(receivers) == len(c.Instances) || !c.Sharing.ChoosesCustody()) {
+		c.Instances = receivers
 		return nil
 	}
 	slices.Sort(down)

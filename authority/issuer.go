@@ -50,7 +50,7 @@ func (s *Service) CreateIssuer(ctx context.Context, req Request, spec IssuerSpec
 		if err != nil {
 			return nil, nil, err
 		}
-		c, err := s.planIssuer(v, spec, existing)
+		c, obstacle, err := s.planIssuer(ctx, v, req, spec, existing)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -69,7 +69,7 @@ func (s *Service) CreateIssuer(ctx context.Context, req Request, spec IssuerSpec
 		if risk == nil {
 			risk = redundancyRisk(v, &c.Key)
 		}
-		warnings = append(warnings, risk...)
+		warnings = slices.Concat(unsharedWarnings(&c.Key, obstacle), warnings, risk)
 		return c, []command.RowRef{{Table: string(state.TableKeys), Key: spec.Key.Name}}, err
 	}, func(review limitchange.Review) []string { return review.Create(created) })
 	r.Warnings = append(warnings, r.Warnings...)
@@ -88,37 +88,39 @@ func singleNodeRisk(v *state.View, c *command.CreateIssuer) []string {
 			"The key remains in AWS KMS, so a replacement node can use it: chancery node token --adopt %[1]s (see docs/operations/aws-kms.md#root-cas)", node.Name, c.Key.Name, c.Terms.CRLValid)}
 	}
 	return []string{fmt.Sprintf("the key of root %s exists only on node %s. If that node is lost, verifiers that check CRLs reject every certificate below the root within %s. "+
-		"For a trial, --custody shared avoids that. For production, keep the root offline: docs/guides/pki.md", c.Key.Name, node.Name, c.Terms.CRLValid)}
+		"For production, keep the root offline: docs/guides/pki.md", c.Key.Name, node.Name, c.Terms.CRLValid)}
 }
 
-func (s *Service) planIssuer(v *state.View, spec IssuerSpec, existing *pki.ExistingCA) (*command.CreateIssuer, error) {
-	c := &command.CreateIssuer{Of: lifecycle.IssuerKind(spec.Kind), Parent: lifecycle.KeyID(spec.Parent)}
+// planIssuer plans a new issuer. obstacle is that of defaultCustody.
+func (s *Service) planIssuer(ctx context.Context, v *state.View, req Request, spec IssuerSpec, existing *pki.ExistingCA) (c *command.CreateIssuer, obstacle string, err error) {
+	c = &command.CreateIssuer{Of: lifecycle.IssuerKind(spec.Kind), Parent: lifecycle.KeyID(spec.Parent)}
 	if existing != nil {
 		c.Of = cmp.Or(c.Of, existing.Kind())
 	}
-	if c.Of == lifecycle.RootIssuer && spec.Key.Sharing == nil && spec.Key.Custody != string(lifecycle.Shared) {
-		spec.Key.Custody = string(lifecycle.Singleton)
+	isRoot := c.Of == lifecycle.RootIssuer
+	if !isRoot && spec.Key.Custody == string(lifecycle.Singleton) {
+		return nil, "", Refuse(state.Invalid, "choose shared or distributed", "only a root can have singleton custody")
 	}
-	key, err := s.planKeyFor(v, spec.Key, lifecycle.ForCertificate)
+	key, obstacle, err := s.planKeyFor(ctx, v, req, newKey{KeySpec: spec.Key, purpose: lifecycle.ForCertificate, isRoot: isRoot})
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if key.Alg == lifecycle.EdDSA {
-		return nil, Refuse(state.Invalid, "choose ES256 or ES384", "an issuer cannot sign with EdDSA: it signs whole messages, and key stores take none as long as a CRL grows")
+		return nil, "", Refuse(state.Invalid, "choose ES256 or ES384", "an issuer cannot sign with EdDSA: it signs whole messages, and key stores take none as long as a CRL grows")
 	}
 	c.Key, c.Terms = *key, spec.DefaultTerms(s.Now())
 	if spec.Terms != nil {
 		c.Terms = *spec.Terms
 	}
 	if err := pki.CheckTerms(&c.Terms); err != nil {
-		return nil, Refuse(state.Invalid, "", "%v", err)
+		return nil, "", Refuse(state.Invalid, "", "%v", err)
 	}
 	if existing != nil {
 		err = planImport(v, c, existing, spec.CRL)
-	} else if c.Of == lifecycle.RootIssuer {
+	} else if isRoot {
 		err = checkRootSubject(v, c)
 	}
-	return c, err
+	return c, obstacle, err
 }
 
 // checkRootSubject refuses a new root whose certificate Apply would reject for its subject.

@@ -21,20 +21,30 @@ type KeySpec struct {
 	Purpose string
 	Alg     string
 	Bits    int    // 0 = the default of the algorithm
-	Custody string // "" = distributed
+	Custody string // "" = see defaultCustody
 	Node    string // singleton: the node's name
 	Owner   string
 	Reason  string // business reason
 	Labels  []lifecycle.Label
-	Policy  *lifecycle.Policy // nil = the default of the purpose
+	Policy  *lifecycle.Policy // nil = the default of the purpose and custody
 	Issuer  string            // gives each key pair a certificate, for code, artifact and timestamp keys; "" = none
 
 	Sharing *SharingSpec // implies shared custody
+
+	// EditPolicy, if it is set, replaces Policy with a change to the default, which depends on the custody.
+	EditPolicy func(defaults lifecycle.Policy) (lifecycle.Policy, error)
 }
 
-// DefaultPolicy returns the policy of a new key with this spec, which must be normalized.
-func (spec *KeySpec) DefaultPolicy(purpose lifecycle.Purpose) lifecycle.Policy {
-	return compose.KeyPolicy(purpose, cmp.Or(lifecycle.Algorithm(spec.Alg), lifecycle.ES256), lifecycle.Custody(spec.Custody))
+// policyFor returns the policy that the key would have with a custody. The spec must be normalized.
+func (k newKey) policyFor(custody lifecycle.Custody) (lifecycle.Policy, error) {
+	defaults := compose.KeyPolicy(k.purpose, cmp.Or(lifecycle.Algorithm(k.Alg), lifecycle.ES256), custody)
+	switch {
+	case k.EditPolicy != nil:
+		return k.EditPolicy(defaults)
+	case k.Policy != nil:
+		return *k.Policy, nil
+	}
+	return defaults, nil
 }
 
 // CreateKey makes a key with its first version.
@@ -44,7 +54,7 @@ func (s *Service) CreateKey(ctx context.Context, req Request, spec KeySpec) (Res
 	}
 	var warnings []string
 	r, err := s.change(ctx, req, permission.KeyCreate, lifecycle.KeyID(spec.Name), func(v *state.View) (command.Body, []command.RowRef, error) {
-		c, err := s.planKey(v, spec)
+		c, obstacle, err := s.planKey(ctx, v, req, spec)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -58,7 +68,7 @@ func (s *Service) CreateKey(ctx context.Context, req Request, spec KeySpec) (Res
 			return nil, nil, err
 		}
 		warnings, err = s.checkKeyStores(v, c)
-		warnings = slices.Concat(warnings, redundancyRisk(v, c), shortTimestamps(v, c, s.Now()))
+		warnings = slices.Concat(unsharedWarnings(c, obstacle), warnings, redundancyRisk(v, c), shortTimestamps(v, c, s.Now()))
 		return c, []command.RowRef{{Table: string(state.TableKeys), Key: spec.Name}}, err
 	})
 	r.Warnings = warnings
@@ -80,31 +90,32 @@ func redundancyRisk(v *state.View, c *command.CreateKey) []string {
 	case len(c.Instances) == 1:
 		return []string{fmt.Sprintf("only node %s can sign with %s, so %s", v.Node(c.Instances[0].Node).Name, c.Name, effect)}
 	case c.Purpose == lifecycle.ForCertificate && c.Custody == lifecycle.Distributed:
-		return []string{fmt.Sprintf("each node signs its own CRL of %s, so once that CA is in use, %s. To avoid that, create it with --custody shared", c.Name, effect)}
+		return []string{fmt.Sprintf("each node signs its own CRL of %s, so once that CA is in use, %s", c.Name, effect)}
 	}
 	return nil
 }
 
-func (s *Service) planKey(v *state.View, spec KeySpec) (*command.CreateKey, error) {
+// planKey is planKeyFor for a key that belongs to no issuer.
+func (s *Service) planKey(ctx context.Context, v *state.View, req Request, spec KeySpec) (c *command.CreateKey, obstacle string, err error) {
 	purpose, err := lifecycle.ParsePurpose(spec.Purpose)
 	if err != nil {
-		return nil, Refuse(state.Invalid, "", "%v", err)
+		return nil, "", Refuse(state.Invalid, "", "%v", err)
 	}
 	switch purpose {
 	case lifecycle.ForCertificate:
-		return nil, Refuse(state.Invalid, "chancery issuer create "+spec.Name, "keys of purpose certificate belong to issuers")
+		return nil, "", Refuse(state.Invalid, "chancery issuer create "+spec.Name, "keys of purpose certificate belong to issuers")
 	case lifecycle.ForStatus:
-		return nil, Refuse(state.Invalid, "choose code, artifact, token, assertion or timestamp", "nodes make their status keys themselves")
+		return nil, "", Refuse(state.Invalid, "choose code, artifact, token, assertion or timestamp", "nodes make their status keys themselves")
 	}
-	c, err := s.planKeyFor(v, spec, purpose)
-	if err != nil || spec.Issuer == "" && purpose != lifecycle.ForTimestamp {
-		return c, err
+	c, obstacle, err = s.planKeyFor(ctx, v, req, newKey{KeySpec: spec, purpose: purpose})
+	if err != nil {
+		return nil, "", err
 	}
 	c.Issuer = lifecycle.KeyID(spec.Issuer)
 	if err := c.CheckIssuer(); err != nil {
-		return nil, Refuse(state.Invalid, "chancery issuer list", "%v", err)
+		return nil, "", Refuse(state.Invalid, "chancery issuer list", "%v", err)
 	}
-	return c, nil
+	return c, obstacle, nil
 }
 
 // DefaultPolicy returns the policy of a new key whose owner gives none.
@@ -112,14 +123,38 @@ func DefaultPolicy(p lifecycle.Purpose, alg lifecycle.Algorithm) lifecycle.Polic
 	return compose.KeyPolicy(p, alg, lifecycle.Distributed)
 }
 
-func (s *Service) planKeyFor(v *state.View, spec KeySpec, purpose lifecycle.Purpose) (*command.CreateKey, error) {
-	if spec.Owner == "" || spec.Reason == "" {
-		return nil, Refuse(state.Invalid, "--owner team@example.com --reason 'sign release tarballs'",
+// planKeyFor plans a new key. obstacle is that of defaultCustody.
+func (s *Service) planKeyFor(ctx context.Context, v *state.View, req Request, k newKey) (c *command.CreateKey, obstacle string, err error) {
+	if k.Owner == "" || k.Reason == "" {
+		return nil, "", Refuse(state.Invalid, "--owner team@example.com --reason 'sign release tarballs'",
 			"a key needs --owner and --reason, so that someone can answer for it")
 	}
-	if err := spec.Normalize(); err != nil {
-		return nil, err
+	if err := k.Normalize(); err != nil {
+		return nil, "", err
 	}
+	chosen := k.Custody != ""
+	if !chosen {
+		policy, err := k.policyFor(lifecycle.Shared)
+		if err != nil {
+			return nil, "", err
+		}
+		var custody lifecycle.Custody
+		custody, obstacle = s.defaultCustody(v, req, k, policy)
+		k.Custody = string(custody)
+	}
+	if k.isRoot && k.Custody == string(lifecycle.Singleton) && k.Node == "" {
+		k.Node = s.firstSigner(ctx, v)
+	}
+	if c, err = s.planWithCustody(v, k); err != nil {
+		return nil, "", err
+	}
+	declined := chosen && c.Sharing == nil && k.purpose.IsPinned(lifecycle.KeyID(k.Issuer))
+	c.DeclinedSharing = declined && req.leavesCustodyToCluster() && v.Cluster().Format >= command.Format10
+	return c, obstacle, nil
+}
+
+// planWithCustody plans a new key whose custody is decided.
+func (s *Service) planWithCustody(v *state.View, spec newKey) (*command.CreateKey, error) {
 	custody, err := lifecycle.ParseCustody(spec.Custody)
 	if err != nil {
 		return nil, Refuse(state.Invalid, "", "%v", err)
@@ -131,10 +166,10 @@ func (s *Service) planKeyFor(v *state.View, spec KeySpec, purpose lifecycle.Purp
 	if err := lifecycle.CheckAlgorithm(alg, bits); err != nil {
 		return nil, Refuse(state.Invalid, "", "%v", err)
 	}
-	c := &command.CreateKey{Name: lifecycle.KeyID(spec.Name), Purpose: purpose, Alg: alg, Bits: bits, Custody: custody,
-		Owner: spec.Owner, Reason: spec.Reason, ConfirmBy: s.Now().Add(confirmEvery(v)), Labels: spec.Labels, Policy: spec.DefaultPolicy(purpose)}
-	if spec.Policy != nil {
-		c.Policy = *spec.Policy
+	c := &command.CreateKey{Name: lifecycle.KeyID(spec.Name), Purpose: spec.purpose, Alg: alg, Bits: bits, Custody: custody,
+		Owner: spec.Owner, Reason: spec.Reason, ConfirmBy: s.Now().Add(confirmEvery(v)), Labels: spec.Labels}
+	if c.Policy, err = spec.policyFor(custody); err != nil {
+		return nil, err
 	}
 	slices.SortFunc(c.Labels, func(a, b lifecycle.Label) int { return cmp.Compare(a.Name, b.Name) })
 	if custody == lifecycle.Singleton {
@@ -147,11 +182,11 @@ func (s *Service) planKeyFor(v *state.View, spec KeySpec, purpose lifecycle.Purp
 		}
 		c.Node = n.ID
 	} else if spec.Node != "" {
-		return nil, Refuse(state.Invalid, "add --custody singleton", "--node names the holder of a singleton key; this one is distributed")
+		return nil, Refuse(state.Invalid, "add --custody singleton", "--node requires singleton or shared custody")
 	}
 	k := lifecycle.Key{Custody: custody, Node: c.Node}
 	if custody == lifecycle.Shared {
-		if c.Sharing, err = planSharing(v, spec.Sharing, alg, bits); err != nil {
+		if c.Sharing, err = planSharing(v, cmp.Or(spec.Sharing, &SharingSpec{}), alg, bits); err != nil {
 			return nil, err
 		}
 		k.Sharing = &c.Sharing.Sharing

@@ -1,6 +1,7 @@
 package hsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,8 +26,9 @@ const (
 // envelope, or that another tool created in the device. Every method is safe to retry after
 // an error or a crash.
 //
-// A transport key is a one-time RSA key that only unwraps. It is addressed by the ID of the
-// key pair that it will receive. Find does not return it for that ID, and Inventory omits it.
+// A transport key is an RSA key that only unwraps. A single-use one is addressed by the ID of the
+// key pair that it will receive, and a reusable one by an ID that no key pair has. Find does not
+// return it for that ID, and Inventory omits it.
 type Custodian interface {
 	// TransportKey returns the SPKI of the transport key for id, and generates the key if it
 	// does not exist. It returns ErrExists if the key pair id has been received already, and
@@ -42,8 +44,8 @@ type Custodian interface {
 	// call returns a different key.
 	Deal(ctx context.Context, spec Spec, recipients [][]byte) (Dealt, error)
 	// Receive stores the key in an envelope as a non-extractable key pair, verifies it against
-	// d.SPKI and destroys the transport key. If the key pair exists, it completes the remaining
-	// steps, so call it until it succeeds, even if Find finds the key pair.
+	// d.SPKI and destroys the transport key of d.Spec.ID. If the key pair exists, it completes the
+	// remaining steps, so call it until it succeeds, even if Find finds the key pair.
 	//
 	// It returns ErrNotFound without a transport key, and ErrExists if a different key has the
 	// ID. After ErrEnvelope, ErrMismatch (the envelope holds another key) and ErrCannotWrap,
@@ -85,12 +87,19 @@ type Dealt struct {
 type Delivery struct {
 	Spec     Spec
 	SPKI     []byte
-	Envelope []byte // sealed for the transport key of Spec.ID
+	Envelope []byte // sealed for the transport key of TransportID
+
+	// Reusable selects a transport key that Receive does not destroy. If it is zero, the envelope is for
+	// the transport key of Spec.ID. An Importer has no reusable transport keys.
+	Reusable ObjectID
 
 	// ThroughHost allows the driver to decrypt an Ed25519 key in process memory if the device
 	// cannot unwrap it.
 	ThroughHost bool
 }
+
+// TransportID returns the ID of the transport key that opens the envelope.
+func (d Delivery) TransportID() ObjectID { return cmp.Or(d.Reusable, d.Spec.ID) }
 
 // DealInMemory is like Custodian.Deal, but generates the key outside any key store.
 func DealInMemory(spec Spec, recipients [][]byte) (Dealt, error) {

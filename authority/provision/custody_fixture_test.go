@@ -113,7 +113,7 @@ func (*memoryToken) Deal(_ context.Context, _ hsm.Spec, recipients [][]byte) (hs
 }
 
 func (m *memoryToken) Receive(ctx context.Context, d hsm.Delivery) (hsm.Object, error) {
-	if m.transport[d.Spec.ID] {
+	if m.transport[d.TransportID()] {
 		key, err := envelope.Open(m.rsa, d.Envelope)
 		if err != nil {
 			return hsm.Object{}, err

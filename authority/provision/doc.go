@@ -8,7 +8,8 @@
 // not.
 //
 // A shared key is not generated in place. It arrives in an envelope (transfer.go) or is
-// already in the key store (adopt.go), and is then bound in the same way.
+// already in the key store (adopt.go), and is then bound in the same way. The node keeps a
+// transport key ready for the envelopes of new versions (reusablekey.go).
 //
 // Three rules decide the rest. It never generates a key pair for an instance that has a
 // public key already. It never deletes anything because of a conclusion. And it tells a

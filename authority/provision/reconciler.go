@@ -97,6 +97,7 @@ type Reconciler struct {
 	collected        []holding                               // by generate, for makePairs
 	transfers        map[lifecycle.CKAID]*transferAttempt    // by transfer ID
 	throttledUntil   time.Time                               // no transport key is requested before then
+	reusable         reusableKey
 	registration     registration
 	holdings         holdingList
 	urgent           urgentWork
@@ -249,7 +250,8 @@ func (r *Reconciler) pass(ctx context.Context) time.Duration {
 		r.inventory(ctx, view, mine)
 	}
 	r.pruneProblems(mine)
-	r.reconcileTransfers(ctx, view)
+	r.reconcileReusableKey(ctx, view, full)
+	r.reconcileTransfers(ctx, r.Ledger.View())
 	for _, h := range mine {
 		if ctx.Err() != nil {
 			return 0
@@ -317,6 +319,9 @@ func (r *Reconciler) notePause(h holding, err error) {
 }
 
 func (r *Reconciler) retryDue(now time.Time) bool {
+	if at := r.reusable.dueAt; !at.IsZero() && !now.Before(at) {
+		return true
+	}
 	for _, p := range r.pauses {
 		if !now.Before(p.until) {
 			return true
@@ -338,6 +343,9 @@ func (r *Reconciler) sleep() time.Duration {
 		if p.until.Before(at) {
 			at = p.until
 		}
+	}
+	if due := r.reusable.dueAt; !due.IsZero() && due.Before(at) {
+		at = due
 	}
 	return min(max(at.Sub(r.Clock()), minGap), maxSleep)
 }

@@ -303,7 +303,14 @@ func (r *Reconciler) receive(ctx context.Context, view *state.View, t *lifecycle
 	if err != nil {
 		return err
 	}
-	o, err := store.Receive(ctx, hsm.Delivery{Spec: specOf(view, t), SPKI: t.SPKI, Envelope: t.Envelope, ThroughHost: t.ThroughHost})
+	delivery := hsm.Delivery{Spec: specOf(view, t), SPKI: t.SPKI, Envelope: t.Envelope, ThroughHost: t.ThroughHost}
+	if t.TransportKeyID != nil { // the transfer has skipped announce, which makes this check
+		if err := checkTransferID(view, t); err != nil {
+			return err
+		}
+		delivery.Reusable = hsm.ObjectID(*t.TransportKeyID)
+	}
+	o, err := store.Receive(ctx, delivery)
 	switch {
 	case errors.Is(err, hsm.ErrMismatch):
 		return unacceptable{errors.New("the envelope contains another key")}
@@ -404,7 +411,7 @@ func (r *Reconciler) strayTransportKeys(ctx context.Context, view *state.View) (
 		r.Log.Warn("cannot list transport keys", "err", err)
 	}
 	for _, id := range ids {
-		if !inTransfer(view, lifecycle.CKAID(id)) {
+		if !inTransfer(view, lifecycle.CKAID(id)) && !r.managesReusableKey(view, id) {
 			stray = append(stray, hsm.Object{ID: id, Label: hsm.TransportLabel})
 		}
 	}

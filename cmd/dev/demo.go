@@ -29,12 +29,17 @@ func (c *Cluster) createDemoCA(ctx context.Context, admin *client.Client) error 
 		return err
 	}
 	c.Say("creating the certificate authority %s", DemoIssuer)
+	cluster, err := admin.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	hasKit := cluster.Kit != nil && len(cluster.Kit.EscrowKey) > 0
 	const root = DemoIssuer + "-root"
 	for _, issuer := range []wire.CreateIssuer{
 		{Name: root, Kind: lifecycle.RootIssuer},
 		{Name: DemoIssuer, Kind: lifecycle.IssuingIssuer, Parent: root},
 	} {
-		issuer.Owner, issuer.Reason, issuer.Sharing = "dev", "development", &wire.Sharing{NoEscrow: true}
+		issuer.Owner, issuer.Reason, issuer.Sharing = "dev", "development", &wire.Sharing{NoEscrow: !hasKit}
 		op, err := admin.CreateIssuer(ctx, issuer)
 		switch {
 		case wire.CodeOf(err) == wire.AlreadyExists: // an interrupted start has created the root

@@ -231,6 +231,7 @@ func examples() []Body {
 		&RevokeSources{Sources: []lifecycle.Source{"token:tok-0001", "idp:github"}},
 		&RecordLogin{Node: nodeA, Person: "corp/carol@example.com", PersonSub: "corp/sub/00u1"},
 		&ImportParentCRL{Issuer: "tls", CRL: filled(0x23), Comment: "yearly"},
+		&RegisterTransportKey{Node: nodeA, ID: ckaA, SPKI: []byte{0x30, 0x03, 0x02, 0x01, 0x08}, Obstacle: "it cannot wrap a new key"},
 	}
 }
 

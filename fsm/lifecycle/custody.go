@@ -120,6 +120,23 @@ type Transfer struct {
 
 	// Announcement lets a client verify that TransportKey is the node's. It is nil until then.
 	Announcement *NodeSignature `cbor:"17,keyasint,omitempty"`
+
+	// TransportKeyID is set if TransportKey is a ReusableTransportKey, which has no Announcement. From
+	// Format 10 on.
+	TransportKeyID *CKAID `cbor:"18,keyasint,omitempty" json:",omitempty"`
+}
+
+// ReusableTransportKey is a transport key that a node has generated in advance, so that it gets an
+// envelope of each new shared version even while it is down. The node replaces the key soon after its
+// first use. From Format 10 on.
+type ReusableTransportKey struct {
+	Rev         uint64  `cbor:"1,keyasint"`
+	Node        NodeID  `cbor:"2,keyasint"`
+	Epoch       uint64  `cbor:"3,keyasint"`           // in which it was registered
+	ID          CKAID   `cbor:"4,keyasint"`           // zero if SPKI is nil
+	SPKI        []byte  `cbor:"5,keyasint,omitempty"` // nil if the key store cannot have such a key
+	Obstacle    string  `cbor:"6,keyasint,omitempty"` // why the node cannot generate or receive shared keys; "" = it can
+	FirstUsedAt Instant `cbor:"7,keyasint,omitempty"` // 0 = no transfer has used it
 }
 
 // Open reports whether the transfer is in progress.

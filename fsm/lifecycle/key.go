@@ -53,6 +53,10 @@ type Key struct {
 
 	// EraseEnabledAt is since when the policy has EraseSuperseded, or 0. From Format 8 on.
 	EraseEnabledAt Instant `cbor:"26,keyasint,omitempty" json:",omitempty"`
+
+	// DeclinedSharing is set if the key's creator chose distributed or singleton custody for a key that
+	// verifiers pin. From Format 10 on.
+	DeclinedSharing bool `cbor:"27,keyasint,omitempty" json:",omitempty"`
 }
 
 // Revocation says why a version or instance must not be trusted, and since when.

@@ -127,7 +127,7 @@ func TestPurposesAndCustody(t *testing.T) {
 			t.Errorf("%s signs bytes of a caller and tokens past a claims check", p)
 		}
 	}
-	for s, want := range map[string]Custody{"": Distributed, "distributed": Distributed, "singleton": Singleton} {
+	for s, want := range map[string]Custody{"distributed": Distributed, "singleton": Singleton} {
 		if got, err := ParseCustody(s); err != nil || got != want {
 			t.Errorf("ParseCustody(%q) = %s, %v", s, got, err)
 		}

@@ -42,6 +42,18 @@ func (p Purpose) CertificateProfile() string {
 	return ""
 }
 
+// IsPinned reports whether verifiers of such a key pin its public key or need its CRL, so that another
+// key pair cannot stand in for a lost one. issuer is the CA that certifies the key, or "".
+func (p Purpose) IsPinned(issuer KeyID) bool {
+	switch p {
+	case ForCertificate, ForSSH, ForArtifact:
+		return true
+	case ForCode:
+		return issuer == ""
+	}
+	return false
+}
+
 // Custody says which nodes have instances of a key.
 type Custody string
 
@@ -51,12 +63,10 @@ const (
 	Shared      Custody = "shared"      // one key pair, copied to several nodes; from Format 5 on
 )
 
-// ParseCustody accepts "distributed" (also ""), "singleton" and "shared".
+// ParseCustody accepts "distributed", "singleton" and "shared".
 func ParseCustody(s string) (Custody, error) {
 	switch Custody(s) {
-	case "", Distributed:
-		return Distributed, nil
-	case Singleton, Shared:
+	case Distributed, Singleton, Shared:
 		return Custody(s), nil
 	}
 	return "", fmt.Errorf("unknown custody %q: choose distributed, singleton or shared", s)

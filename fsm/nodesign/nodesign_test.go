@@ -80,6 +80,7 @@ func newCluster(t *testing.T) (cluster, []command.Body) {
 		&command.DealKey{Key: "announced", Version: 1, Dealer: node, SPKI: []byte("dealt"), KID: kid("dealt"),
 			Envelopes: []command.KeyEnvelope{{Node: node, Transfer: announced.ID, Data: []byte("envelope")}}},
 		&command.ConfirmCleanup{TransferRef: closed},
+		&command.RegisterTransportKey{Node: node, Obstacle: "test"},
 	}
 }
 

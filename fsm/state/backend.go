@@ -75,6 +75,9 @@ const (
 	TableCertRequests   Table = "certrequests"   // request id in binary, requester; serial and digest of the request
 )
 
+// TableTransportKeys has the reusable transport keys, by node ID. It is empty before format 10.
+const TableTransportKeys Table = "transportkeys"
+
 // TableCertSeries indexes renewals by lifecycle.Certificate.Series. It is empty before format 10.
 const TableCertSeries Table = "certseries"
 
@@ -93,7 +96,7 @@ const (
 )
 
 // Tables lists every table in the order snapshots use.
-var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersions, TableInstances, TableKIDs, TableTransfers,
+var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersions, TableInstances, TableKIDs, TableTransfers, TableTransportKeys,
 	TablePrincipals, TableCerts, TableTokens, TableSecrets, TableJoinTokens, TableFences, TableProposals,
 	TableConsumers, TableDependents, TableConfirmations, TableDeliveries,
 	TableIssuers, TableCACerts, TableProfiles, TableCRLs, TableResponders, TableTallies,

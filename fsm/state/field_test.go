@@ -106,7 +106,7 @@ var fieldTable = []struct {
 	{command.PrepareVersion{}, falseRecord, "Comment"},
 	{command.Intent{}, derivedField, "Node"},
 	{command.Intent{}, omittedValue, "CKAID"},
-	{command.Sharing{}, derivedField, "Sharing Provenance SPKI KID Chain Object ThroughHost ImportedKID"},
+	{command.Sharing{}, derivedField, "Sharing Provenance SPKI KID Chain Object ThroughHost ImportedKID KitEscrow"},
 	{lifecycle.Sharing{}, derivedField, "Nodes EscrowKey"},
 	{command.PlanInstances{}, derivedField, "Key Version Instances"},
 	{command.PublishVersion{}, derivedField, "Key Version"},

@@ -92,7 +92,8 @@ func (v *View) CertifiedByCeremony(name lifecycle.KeyID) bool {
 
 // SharedByCeremony reports whether nodes get their copies of a version from offline ceremonies.
 func (r rows) SharedByCeremony(v *lifecycle.Version) bool {
-	return v != nil && v.Shared != nil && v.Shared.Escrow != nil && r.mayUseKitEscrow(&v.Shared.Sharing) && len(r.ParentCRLs()) > 0
+	hasKit := r.Cluster().Kit != nil || len(r.ParentCRLs()) > 0
+	return hasKit && v != nil && v.Shared != nil && v.Shared.Escrow != nil && r.mayUseKitEscrow(&v.Shared.Sharing)
 }
 
 // mayUseKitEscrow reports whether s has the kit's escrow key, or any escrow key if the kit is unknown.

@@ -81,6 +81,7 @@ var rowTypes = map[Table]rowType{
 	TableKIDs:           rowsOf(func(r *KIDRow) *uint64 { return &r.Rev }),
 	TableImportedKIDs:   rowsOf(func(r *KIDRow) *uint64 { return &r.Rev }),
 	TableTransfers:      rowsOf(func(r *lifecycle.Transfer) *uint64 { return &r.Rev }),
+	TableTransportKeys:  rowsOf(func(r *lifecycle.ReusableTransportKey) *uint64 { return &r.Rev }),
 	TablePrincipals:     rowsOf(func(r *lifecycle.Principal) *uint64 { return &r.Rev }),
 	TableCerts:          rowsOf(func(r *NameRow) *uint64 { return &r.Rev }),
 	TableSecrets:        rowsOf(func(r *NameRow) *uint64 { return &r.Rev }),

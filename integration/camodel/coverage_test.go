@@ -35,7 +35,7 @@ var otherKinds = map[string]string{
 		ExpireProposals BreakGlass GatherIssuance SetPolicy PauseRotation ResumeRotation WaiveConsumer`,
 	"is a note, or concerns one consumer": `ConfirmPurpose NoteWaiting WarnExpiring UpdateConsumer RetireConsumer
 		EnrolConsumer LapseConfirmations RecordSamples OfferTestCertificates RevokeTestCertificates`,
-	"reports on a key store, which the model replaces": `ReportCondition ReportSeal LiftSeal CloseTransfer ConfirmCleanup`,
+	"reports on a key store, which the model replaces": `ReportCondition ReportSeal LiftSeal CloseTransfer ConfirmCleanup RegisterTransportKey`,
 	"concerns certificates that no caller received":    `AbandonIntents RevokeUnrecorded`,
 	"cannot create or certify a CA":                    `CreateKey AuthorizeImport ImportCertificates`,
 }

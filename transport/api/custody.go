@@ -31,6 +31,38 @@ func init() {
 
 func sharingSpec(in *wire.Sharing) *authority.SharingSpec { return (*authority.SharingSpec)(in) }
 
+// createdKey is operation for a new key or issuer. It adds the custody, which the cluster may have chosen.
+func (c *call) createdKey(name string, r authority.Result, err error) (any, error) {
+	result, err := c.operation(requested{key: name}, r, err)
+	op, ok := result.(*wire.Operation)
+	if err != nil || !ok {
+		return result, err
+	}
+	v := c.Service.View()
+	k := v.Key(lifecycle.KeyID(name)) // a repeated request has no plan
+	planned, _ := r.Change.(*command.CreateKey)
+	if issuer, ok := r.Change.(*command.CreateIssuer); ok {
+		planned = &issuer.Key
+	}
+	if planned != nil {
+		k = &lifecycle.Key{Custody: planned.Custody, Node: planned.Node}
+		if planned.Sharing != nil {
+			k.Sharing = &planned.Sharing.Sharing
+		}
+	}
+	if k == nil {
+		return op, nil
+	}
+	op.Custody = &wire.NewCustody{Mode: k.Custody}
+	if k.Node != "" {
+		op.Custody.Node = nodeName(v, k.Node)
+	}
+	if k.Sharing != nil {
+		op.Custody.EscrowKeySHA256 = k.Sharing.EscrowKeyHash()
+	}
+	return op, nil
+}
+
 func (c *call) shareKey(req authority.Request, in *wire.ShareKey) (any, error) {
 	if in.Node == "" {
 		return nil, wire.Errorf(wire.Invalid, "node is required")
@@ -161,7 +193,9 @@ func sharingEffects(p *planned, sharing *command.Sharing, holders []command.Inte
 	if sharing.ImportedKID != "" {
 		p.say("it would keep the kid %q", sharing.ImportedKID)
 	}
-	if hash := sharing.EscrowKeyHash(); hash != "" {
+	if hash := sharing.EscrowKeyHash(); sharing.KitEscrow {
+		p.say("the cluster's kit, with the escrow key %s, could recover the private key from any backup", hash)
+	} else if hash != "" {
 		p.say("the owner of the escrow key %s could recover the private key from any backup", hash)
 	} else {
 		p.say("the key would have no escrow")

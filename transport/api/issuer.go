@@ -62,10 +62,10 @@ func init() {
 
 func (c *call) createIssuer(req authority.Request, in *wire.CreateIssuer) (any, error) {
 	spec := authority.IssuerSpec{Kind: string(in.Kind), Parent: in.Parent, CRL: translate.ImportedCRL(in.CRL), NoCRL: in.NoCRL,
-		Key: authority.KeySpec{Name: in.Name, Alg: in.Alg, Bits: in.Bits, Node: in.Node, Owner: in.Owner, Reason: in.Reason, Sharing: sharingSpec(in.Sharing)}}
+		Key: authority.KeySpec{Name: in.Name, Alg: in.Alg, Bits: in.Bits, Custody: string(in.Custody), Node: in.Node, Owner: in.Owner, Reason: in.Reason, Sharing: sharingSpec(in.Sharing)}}
 	spec.Terms = new(in.Terms.Over(spec.DefaultTerms(c.Service.Now())))
 	r, err := c.Service.CreateIssuer(c.r.Context(), req, spec)
-	return c.reachable(c.operation(requested{key: in.Name}, r, err))
+	return c.reachable(c.createdKey(in.Name, r, err))
 }
 
 func (c *call) setIssuer(req authority.Request, in *wire.IssuerTerms) (any, error) {

@@ -50,21 +50,12 @@ func (c *call) createKey(req authority.Request, in *wire.CreateKey) (any, error)
 	spec := authority.KeySpec{Name: in.Name, Purpose: string(in.Purpose), Alg: string(in.Alg), Bits: in.Bits, Custody: string(in.Custody), Node: in.Node,
 		Owner: in.Owner, Reason: in.BusinessReason, Labels: translate.Labels(in.Labels), Issuer: in.Issuer, Sharing: sharingSpec(in.Sharing)}
 	if len(in.Policy) > 0 {
-		purpose, err := lifecycle.ParsePurpose(string(in.Purpose))
-		if err != nil {
-			return nil, wire.Errorf(wire.Invalid, "%v", err)
+		spec.EditPolicy = func(defaults lifecycle.Policy) (lifecycle.Policy, error) {
+			return wire.MergePolicy(defaults, in.Policy)
 		}
-		if err := spec.Normalize(); err != nil {
-			return nil, err
-		}
-		p, err := wire.MergePolicy(spec.DefaultPolicy(purpose), in.Policy)
-		if err != nil {
-			return nil, err
-		}
-		spec.Policy = &p
 	}
 	r, err := c.Service.CreateKey(c.r.Context(), req, spec)
-	return c.operation(requested{key: spec.Name}, r, err)
+	return c.createdKey(spec.Name, r, err)
 }
 
 func (c *call) listKeys() (any, error) {

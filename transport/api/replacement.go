@@ -147,7 +147,8 @@ func replacing(say func(string, ...any), op *wire.Operation, v *state.View, k *l
 			continue
 		}
 		op.Nodes[i].Instance = &wire.NodeInstance{Condition: lifecycle.Pending}
-		if n.Outcome == wire.LeaseExpired {
+		getsEnvelope := k.Sharing != nil && v.UsableTransportKey(node.ID) != nil
+		if n.Outcome == wire.LeaseExpired && !getsEnvelope {
 			absent = append(absent, n.Node)
 		}
 	}

@@ -9,10 +9,13 @@ type CreateIssuer struct {
 	Parent string               `json:"parent,omitempty"` // issuing only
 	Alg    string               `json:"alg,omitempty"`    // "" = ES256
 	Bits   int                  `json:"bits,omitempty"`
-	Node   string               `json:"node,omitempty"` // root only: which node holds its key
+	Node   string               `json:"node,omitempty"` // root only: the one node that holds its key
 	Owner  string               `json:"owner"`
 	Reason string               `json:"business_reason"`
 	Terms  *IssuerTerms         `json:"terms,omitempty"` // nil and omitted fields = the defaults of the kind
+
+	// Custody is shared by default. Otherwise it is singleton for a root, and distributed for other CAs.
+	Custody lifecycle.Custody `json:"custody,omitempty"`
 
 	// Sharing requests shared custody. With a public key and chain, it imports or adopts an
 	// existing CA: kind may then be empty, and one of crl and no_crl is required.

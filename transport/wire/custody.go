@@ -11,8 +11,9 @@ const (
 )
 
 // Sharing requests shared custody for a new key, issuer or version. Without public_key, a node
-// generates the key, and escrow_key or no_escrow is required. With public_key the key is imported:
-// the client then delivers an envelope for each transfer. With object as well, it is adopted.
+// generates the key, which is escrowed to the cluster's kit unless escrow_key or no_escrow is set. With
+// public_key the key is imported: the client then delivers an envelope for each transfer. With object as
+// well, it is adopted.
 type Sharing struct {
 	Nodes       []string `json:"nodes,omitempty"`      // the holders; empty = every signer
 	EscrowKey   []byte   `json:"escrow_key,omitempty"` // RSA, as DER SubjectPublicKeyInfo
@@ -22,6 +23,13 @@ type Sharing struct {
 	Chain       [][]byte `json:"chain,omitempty"`        // DER certificates of the key, its own first
 	ThroughHost bool     `json:"through_host,omitempty"` // a node whose token cannot unwrap the key may open the envelope in memory
 	KID         string   `json:"kid,omitempty"`          // the kid that an imported or adopted JWT key keeps; "" = its thumbprint
+}
+
+// NewCustody is the custody that a new key or issuer gets.
+type NewCustody struct {
+	Mode            lifecycle.Custody `json:"mode"`
+	Node            string            `json:"node,omitempty"`              // of a singleton key
+	EscrowKeySHA256 string            `json:"escrow_key_sha256,omitempty"` // "" = no escrow
 }
 
 // SharedVersion describes a version whose instances are copies of one key pair.

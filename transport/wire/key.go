@@ -165,7 +165,7 @@ type CreateKey struct {
 	Purpose        lifecycle.Purpose   `json:"purpose"`
 	Alg            lifecycle.Algorithm `json:"alg"`
 	Bits           int                 `json:"bits,omitempty"`
-	Custody        lifecycle.Custody   `json:"custody,omitempty"` // "" = distributed
+	Custody        lifecycle.Custody   `json:"custody,omitempty"` // "" = shared if verifiers pin such a key, and otherwise distributed
 	Node           string              `json:"node,omitempty"`    // name or id prefix, singleton only
 	Owner          string              `json:"owner"`
 	BusinessReason string              `json:"business_reason"`

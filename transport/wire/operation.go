@@ -75,6 +75,7 @@ type Operation struct {
 	LiveCertificates *LiveCertificates `json:"live_certificates,omitempty"` // principal revoke
 	Derived          *Derived          `json:"derived,omitempty"`           // an operation that revokes or removes credentials
 	Import           *ImportCounts     `json:"import,omitempty"`            // one batch of cert import
+	Custody          *NewCustody       `json:"custody,omitempty"`           // in the response that creates a key or issuer
 	NeedsApproval    bool              `json:"needs_approval,omitempty"`    // plan only: the change would open a proposal
 	Verifiers        VerifierCounts    `json:"verifiers,omitzero"`          // a revocation: the machines of its consumers
 	Tested           *Reached          `json:"tested,omitempty"`            // only if the caller waits for it

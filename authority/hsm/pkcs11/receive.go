@@ -20,7 +20,8 @@ import (
 //
 // It creates the public object first, so that Destroy can identify what a crash leaves behind.
 // It destroys the transport key last: while that exists, the key pair has not been returned to
-// any caller, and Receive may remove it.
+// any caller, and Receive may remove it. With a reusable transport key, it removes only a key pair
+// that fails verification, and which the envelope can restore.
 func (s *Store) Receive(ctx context.Context, d hsm.Delivery) (hsm.Object, error) {
 	if d.Spec.Alg.IsMLDSA() {
 		return hsm.Object{}, errMLDSACustody
@@ -39,7 +40,7 @@ func (s *Store) Receive(ctx context.Context, d hsm.Delivery) (hsm.Object, error)
 		})
 	}
 	if errors.Is(err, errUnwrap) && !broken(err) {
-		err = s.diagnose(ctx, d.Spec)
+		err = s.diagnose(ctx, d.Spec, d.TransportID())
 	}
 	if err != nil {
 		return hsm.Object{}, fmt.Errorf("receive key: %w", err)
@@ -53,7 +54,7 @@ func (w *worker) receive(d hsm.Delivery, public crypto.PublicKey) (hsm.Object, e
 	if err != nil {
 		return hsm.Object{}, err
 	}
-	transport, err := w.findTransportKey(id)
+	transport, err := w.findTransportKey(d.TransportID())
 	if isAbsent(err) && stored {
 		pair, err := w.locate(id)
 		if err != nil {
@@ -166,14 +167,14 @@ func checkReceived(o hsm.Object) error {
 
 // diagnose returns why the token declined an envelope. Error codes do not distinguish a bad
 // envelope from a missing feature, so it tries a valid envelope with a throwaway key.
-func (s *Store) diagnose(ctx context.Context, spec hsm.Spec) error {
+func (s *Store) diagnose(ctx context.Context, spec hsm.Spec, transportID hsm.ObjectID) error {
 	sample, err := hsm.GenerateInMemory(spec.Alg, lifecycle.MinRSABits)
 	if err != nil {
 		return err
 	}
 	err = s.add(ctx, func(w *worker) error {
 		defer w.dropSession()
-		transport, err := w.findTransportKey(spec.ID)
+		transport, err := w.findTransportKey(transportID)
 		if err != nil {
 			return err
 		}

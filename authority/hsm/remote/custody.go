@@ -42,7 +42,7 @@ func (s *Store) Deal(ctx context.Context, spec hsm.Spec, recipients [][]byte) (h
 func (s *Store) Receive(ctx context.Context, d hsm.Delivery) (hsm.Object, error) {
 	return s.one(ctx, kindReceive, request{
 		ID: d.Spec.ID, Label: []byte(d.Spec.Label), Alg: d.Spec.Alg, Bits: d.Spec.Bits,
-		SPKI: d.SPKI, Envelope: d.Envelope, ThroughHost: d.ThroughHost,
+		SPKI: d.SPKI, Envelope: d.Envelope, ThroughHost: d.ThroughHost, Reusable: d.Reusable,
 	})
 }
 
@@ -68,7 +68,7 @@ func (s *server) callCustodian(j *job, r *request, out *result) (err error) {
 	case kindDeal:
 		out.Dealt, err = c.Deal(j.ctx, r.spec(), r.Recipients)
 	case kindReceive:
-		o, err = c.Receive(j.ctx, hsm.Delivery{Spec: r.spec(), SPKI: r.SPKI, Envelope: r.Envelope, ThroughHost: r.ThroughHost})
+		o, err = c.Receive(j.ctx, hsm.Delivery{Spec: r.spec(), SPKI: r.SPKI, Envelope: r.Envelope, ThroughHost: r.ThroughHost, Reusable: r.Reusable})
 		out.Objects = objectsOf([]hsm.Object{o})
 	case kindLocate:
 		o, err = c.Locate(j.ctx, hsm.Ref{ID: r.ID, SPKI: r.SPKI, Alg: r.Alg, Locator: r.Locator})

@@ -55,10 +55,11 @@ type request struct {
 	Bits  int                 `json:",omitempty"`
 	Note  []byte              `json:",omitempty"`
 
-	Recipients  [][]byte    `json:",omitempty"`
-	Envelope    []byte      `json:",omitempty"`
-	ThroughHost bool        `json:",omitempty"`
-	Locator     hsm.Locator `json:",omitempty"`
+	Recipients  [][]byte     `json:",omitempty"`
+	Envelope    []byte       `json:",omitempty"`
+	ThroughHost bool         `json:",omitempty"`
+	Reusable    hsm.ObjectID `json:",omitzero"`
+	Locator     hsm.Locator  `json:",omitempty"`
 }
 
 func (r *request) spec() hsm.Spec {

@@ -113,7 +113,7 @@ func (s *Store) Receive(ctx context.Context, d hsm.Delivery) (hsm.Object, error)
 }
 
 func (s *Store) unwrap(ctx context.Context, d hsm.Delivery) (hsm.Object, error) {
-	o, err := s.findTransportKey(ctx, d.Spec.ID)
+	o, err := s.findTransportKey(ctx, d.TransportID())
 	if err != nil {
 		return hsm.Object{}, err
 	}

@@ -39,12 +39,13 @@ func ImportedCRL(w *wire.ImportedCRL) *lifecycle.ImportedCRL {
 
 func (b *builder) createIssuer() command.Body {
 	in, plan := request[wire.CreateIssuer](b), planned[command.CreateIssuer](b)
-	key := &wire.CreateKey{Name: in.Name, Purpose: lifecycle.ForCertificate, Alg: lifecycle.Algorithm(in.Alg), Bits: in.Bits, Node: in.Node,
+	key := &wire.CreateKey{Name: in.Name, Purpose: lifecycle.ForCertificate, Alg: lifecycle.Algorithm(in.Alg), Bits: in.Bits, Custody: in.Custody, Node: in.Node,
 		Owner: in.Owner, BusinessReason: in.Reason, Sharing: in.Sharing}
+	unshared := lifecycle.Distributed
 	if in.Kind == lifecycle.RootIssuer {
-		key.Custody = lifecycle.Singleton // unless it is shared
+		unshared = lifecycle.Singleton
 	}
-	c := &command.CreateIssuer{Of: in.Kind, Parent: lifecycle.KeyID(in.Parent), Key: *b.newKey(key, &plan.Key),
+	c := &command.CreateIssuer{Of: in.Kind, Parent: lifecycle.KeyID(in.Parent), Key: *b.newKey(key, &plan.Key, unshared),
 		Terms: in.Terms.Over(lifecycle.DefaultIssuerTerms(in.Kind, in.Name))}
 	if b.err == nil && in.Sharing != nil && len(in.Sharing.PublicKey) > 0 {
 		b.importCA(c, in, plan)

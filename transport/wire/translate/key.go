@@ -53,19 +53,29 @@ func SetPolicy(key string, in *wire.SetPolicy) *command.SetPolicy {
 func (b *builder) setPolicy() command.Body { return SetPolicy(b.name, request[wire.SetPolicy](b)) }
 
 func (b *builder) createKey() command.Body {
-	return b.newKey(request[wire.CreateKey](b), planned[command.CreateKey](b))
+	return b.newKey(request[wire.CreateKey](b), planned[command.CreateKey](b), lifecycle.Distributed)
 }
 
-func (b *builder) newKey(in *wire.CreateKey, plan *command.CreateKey) *command.CreateKey {
+// newKey takes from the plan whether a key that verifiers pin is shared, if the request leaves that open,
+// and the node of a root. unshared is the custody that the key has otherwise.
+func (b *builder) newKey(in *wire.CreateKey, plan *command.CreateKey, unshared lifecycle.Custody) *command.CreateKey {
 	c := &command.CreateKey{Name: lifecycle.KeyID(in.Name), Alg: in.Alg, Bits: in.Bits, Owner: in.Owner, Reason: in.BusinessReason,
 		Labels: Labels(in.Labels), Issuer: lifecycle.KeyID(in.Issuer)}
 	var err error
 	c.Purpose, err = lifecycle.ParsePurpose(string(in.Purpose))
 	b.fail(err)
-	c.Custody, err = lifecycle.ParseCustody(string(in.Custody))
+	c.Custody, err = lifecycle.ParseCustody(string(cmp.Or(in.Custody, unshared)))
 	b.fail(err)
+	mayShare := in.Custody == "" && in.Node == "" && c.Purpose.IsPinned(c.Issuer)
+	if in.Sharing == nil && (c.Custody == lifecycle.Shared || (mayShare && plan.Sharing != nil)) {
+		in.Sharing = &wire.Sharing{}
+	}
 	if in.Sharing == nil {
 		c.Node = b.node(in.Node)
+		if in.Node == "" && unshared == lifecycle.Singleton {
+			c.Node = plan.Node
+		}
+		c.DeclinedSharing = in.Custody != "" && plan.DeclinedSharing
 	} else {
 		sharing := *in.Sharing
 		if in.Node != "" {
@@ -107,13 +117,18 @@ func algorithmOf(spki []byte) (lifecycle.Algorithm, int) {
 }
 
 // sharing takes the kid and the canonical object URI from the plan. Each holder checks both
-// against the public key, which is the caller's.
+// against the public key, which is the caller's. It also takes the kit's escrow key from the plan, and
+// marks it, so that Apply accepts no other.
 func (b *builder) sharing(in *wire.Sharing, plan *command.Sharing) *command.Sharing {
 	if b.require(plan != nil); plan == nil {
 		return nil
 	}
 	s := &command.Sharing{Provenance: lifecycle.Dealt, Chain: in.Chain, ThroughHost: in.ThroughHost}
 	s.EscrowKey = in.EscrowKey
+	if len(in.EscrowKey) == 0 && !in.NoEscrow && len(in.PublicKey) == 0 {
+		b.require(len(plan.EscrowKey) > 0)
+		s.EscrowKey, s.KitEscrow = plan.EscrowKey, true
+	}
 	for _, name := range in.Nodes {
 		s.Nodes = append(s.Nodes, b.node(name))
 	}

@@ -12,7 +12,7 @@ import (
 // EscrowFlags declares --escrow and --no-escrow.
 func EscrowFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.InputFile("escrow", "keep a recovery copy of the key, encrypted with the RSA public key in `FILE`"),
+		cmdutil.InputFile("escrow", "encrypt the key's recovery copy with the RSA public key in `FILE`, which the cluster's kit then cannot open"),
 		cmdutil.Bool("no-escrow", "do not keep a recovery copy of the key"),
 	}
 }
@@ -78,8 +78,6 @@ func checkFlags(s *cmdutil.Session, shared bool) error {
 		return cmdutil.Usagef("--public-key requires --file or --object")
 	case !shared && (escrow || noEscrow):
 		return cmdutil.Usagef("--escrow and --no-escrow require --custody shared")
-	case shared && !escrow && !noEscrow:
-		return cmdutil.Usagef("--custody shared requires --escrow FILE (an RSA public key) or --no-escrow; without escrow, a node that joins later cannot receive the key")
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ type Source struct {
 }
 
 // Load reads the flags of this package and their files. shared is true for --custody shared,
-// which --file and --object imply. Load returns nil if the key is not shared. Call it before
+// which --file and --object imply. Load returns nil otherwise. Call it before
 // Session.Client, because it extends the timeout.
 func Load(s *cmdutil.Session, shared bool, nodes []string) (*Source, error) {
 	existing := s.IsSet("file") || s.IsSet("object")
@@ -127,11 +127,20 @@ func (src *Source) readExisting(s *cmdutil.Session) (err error) {
 	return nil
 }
 
+// IsShared reports whether op is the response to the creation of a shared key.
+func IsShared(op *wire.Operation) bool {
+	return op.Custody != nil && op.Custody.Mode == lifecycle.Shared
+}
+
 // Create calls create, which must send src.Sharing with the given options. For an import, it
 // then encrypts the private key for each holder and delivers it. src may be nil.
 func (src *Source) Create(s *cmdutil.Session, c *client.Client, name string, create func(...client.Option) (*wire.Operation, error), opts ...client.Option) (*wire.Operation, error) {
 	if src == nil || src.private == nil {
-		return create(opts...)
+		op, err := create(opts...)
+		if src == nil && err == nil && IsShared(op) { // the cluster has chosen the custody
+			ExtendTimeout(s)
+		}
+		return op, err
 	}
 	op, err := c.ImportKey(s.Ctx, client.Import{
 		Name:      name,

@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -22,8 +23,8 @@ func newCmdIssuerCreate() *cmdutil.Command {
 		Summary: "create or import a certificate authority",
 		Description: `
 			By default, the command creates a root CA called NAME-root and an issuing CA below it.
-			Use --root, --parent or --external to create a single CA instead. With --custody=shared,
-			every node holds the CA keys, so they survive the loss of a node.
+			Use --root, --parent or --external to create a single CA instead. Every node holds the CA
+			keys, so they survive the loss of a node, and the cluster's kit can restore them.
 
 			To import an existing CA, pass its key and certificate with --file. If the key is in an
 			HSM, pass its PKCS#11 URI with --object, and pass the CA's certificate file with
@@ -36,7 +37,6 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			"chancery issuer create corp --owner pki@example.com --reason 'internal TLS' --permit-dns corp.test",
 			"chancery issuer create acme --root --cn 'Acme Root' --subject C=DE --subject O=Acme --owner pki --reason TLS",
 			"chancery issuer create web --parent acme --owner pki --reason TLS",
-			"chancery issuer create corp --custody shared --escrow escrow.pub --owner pki --reason TLS",
 			"chancery issuer create old --file ca.p12 --password-file pw --crl old.crl --owner pki --reason TLS",
 		},
 		Flags: slices.Concat([]cmdutil.Flag{
@@ -49,12 +49,12 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			cmdutil.Enum("custody", "store the private keys according to `MODE`",
 				lifecycle.Shared, lifecycle.Singleton, lifecycle.Distributed).
 				Explain(map[string]string{
-					string(lifecycle.Shared):      "the same key pair on every node",
-					string(lifecycle.Singleton):   "one key pair on one node; the default for a root",
-					string(lifecycle.Distributed): "a separate key pair on each node; the default for other CAs",
-				}),
-			cmdutil.String("node", "store the root's key on `NODE`; --custody=shared allows several nodes, separated by commas").List().
-				DefaultText("the first signing node, or all of them for a shared key").Complete(cmdutil.NodeNames),
+					string(lifecycle.Shared):      "the same key pair on every node, with a recovery copy for the cluster's kit",
+					string(lifecycle.Singleton):   "one key pair on one node; only for a root",
+					string(lifecycle.Distributed): "a separate key pair on each node; a root above it is a singleton",
+				}).DefaultText("shared"),
+			cmdutil.String("node", "store the root's key only on `NODE`; --custody=shared allows several nodes, separated by commas").List().
+				DefaultText("every signing node").Complete(cmdutil.NodeNames),
 			cmdutil.AlgorithmFlag(lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256).Lenient(),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),
 		}, custody.IssuerFlags(), []cmdutil.Flag{
@@ -75,16 +75,18 @@ type creation struct {
 	s        *cmdutil.Session
 	c        *client.Client
 	request  wire.CreateIssuer
-	source   *custody.Source  // nil unless the key is shared
+	source   *custody.Source  // nil unless the flags request a shared key
 	crl      *pki.ExistingCRL // of an existing CA
 	warnings []string         // for JSON and YAML output
 
 	textWarnings []string           // not yet shown in the text format
 	root         *wire.CreateIssuer // nil unless this run created the parent
+
+	custodies map[string]wire.NewCustody // that the cluster has reported, by issuer
 }
 
 func createIssuer(s *cmdutil.Session) (err error) {
-	cr := &creation{s: s}
+	cr := &creation{s: s, custodies: map[string]wire.NewCustody{}}
 	defer func() {
 		s.Warn(cr.warnings) // an error can keep them from reaching the result
 		if s.ReplacesReceipts() {
@@ -110,11 +112,6 @@ func createIssuer(s *cmdutil.Session) (err error) {
 	}
 	if in.Kind == lifecycle.IssuingIssuer && s.String("parent") == "" {
 		if proceed, err := cr.createRoot(); !proceed {
-			return err
-		}
-	}
-	if in.Kind == lifecycle.RootIssuer && cr.source == nil {
-		if in.Node, err = holder(s, cr.c, s.String("node")); err != nil {
 			return err
 		}
 	}
@@ -221,12 +218,49 @@ func (cr *creation) warn(warnings []string) {
 	cr.textWarnings = append(cr.textWarnings, warnings...)
 }
 
+// addCustody adds the flags' choice against sharing to the request for one issuer. Without such a choice,
+// the cluster decides.
+func (cr *creation) addCustody(in *wire.CreateIssuer) error {
+	if cr.source != nil {
+		return nil
+	}
+	in.Custody = lifecycle.Custody(cr.s.String("custody"))
+	if in.Kind == lifecycle.RootIssuer {
+		in.Node = cr.s.String("node")
+		if in.Custody != "" || in.Node != "" {
+			in.Custody = lifecycle.Singleton
+		}
+	}
+	cluster, err := cr.c.Cluster(cr.s.Ctx)
+	if err != nil || cluster.Format >= command.Format10 {
+		return err
+	}
+	// The leader may not know the field, or choose a root's node. It shares nothing by default.
+	in.Custody = ""
+	if in.Kind == lifecycle.RootIssuer {
+		in.Node, err = holder(cr.s, cr.c, in.Node)
+		cr.custodies[in.Name] = wire.NewCustody{Mode: lifecycle.Singleton, Node: in.Node}
+	}
+	return err
+}
+
+// isShared reports whether an issuer that this run has sent is shared.
+func (cr *creation) isShared(name string) bool {
+	return cr.source != nil || cr.custodies[name].Mode == lifecycle.Shared
+}
+
 // send creates one issuer.
 func (cr *creation) send(in wire.CreateIssuer, opts ...client.Option) (*wire.Operation, error) {
+	if err := cr.addCustody(&in); err != nil {
+		return nil, err
+	}
 	op, err := cr.source.Create(cr.s, cr.c, in.Name, func(o ...client.Option) (*wire.Operation, error) {
 		return cr.c.CreateIssuer(cr.s.Ctx, in, o...)
 	}, opts...)
-	if op != nil && (in.Kind == lifecycle.RootIssuer || cr.source != nil) {
+	if op != nil && op.Custody != nil {
+		cr.custodies[in.Name] = *op.Custody
+	}
+	if op != nil && (in.Kind == lifecycle.RootIssuer || cr.isShared(in.Name)) {
 		cr.warn(op.Warnings)
 		op.Warnings = nil
 	}
@@ -279,21 +313,15 @@ func (cr *creation) createRoot() (proceed bool, err error) {
 		}
 		return true, nil
 	}
-	root, where := below, "with shared custody"
+	root := below
 	root.Name, root.Kind, root.Parent, root.Terms = below.Parent, lifecycle.RootIssuer, "", &wire.IssuerTerms{Organization: below.Terms.Organization, Subject: below.Terms.Subject}
 	if below.Terms.CommonName != "" {
 		root.Terms.CommonName = below.Terms.CommonName + " root"
 	}
-	if cr.source == nil {
-		if root.Node, err = holder(s, cr.c, s.String("node")); err != nil {
-			return false, err
-		}
-		where = "on node " + root.Node
-	}
 	if s.Bool("plan") {
 		op, err := cr.send(root, client.Plan())
 		if err == nil {
-			s.Notef("root %s would be created %s, with %s below it", root.Name, where, below.Name)
+			s.Notef("root %s would be created %s, with %s below it", root.Name, cr.placeOf(root.Name), below.Name)
 			op.Warnings = cr.warnings
 		}
 		s.Object = root.Name
@@ -304,7 +332,7 @@ func (cr *creation) createRoot() (proceed bool, err error) {
 		opts = append(opts, client.BreakGlass(why))
 	}
 	op, err := cr.send(root, opts...)
-	if err == nil && cr.source != nil { // a shared root is deleted again if its distribution fails
+	if err == nil && cr.isShared(root.Name) { // a shared root is deleted again if its distribution fails
 		if op.Status == wire.PendingApproval {
 			s.Notef("once root %s is approved, run this command again to create %s", root.Name, below.Name)
 		}
@@ -313,7 +341,15 @@ func (cr *creation) createRoot() (proceed bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("create the root %s: %w", root.Name, err)
 	}
-	s.Receiptf("created root %s %s", root.Name, where)
+	s.Receiptf("created root %s %s", root.Name, cr.placeOf(root.Name))
 	cr.root = &root
 	return true, nil
+}
+
+// placeOf describes where the key of a root that this run has sent is stored.
+func (cr *creation) placeOf(root string) string {
+	if cr.isShared(root) {
+		return "with shared custody"
+	}
+	return "on node " + cr.custodies[root].Node
 }

@@ -13,7 +13,9 @@ import (
 const productionAdvice = "For production, keep the root offline and share the CA's key: docs/guides/pki.md"
 
 // isCustodyWarning recognizes the nodes' warnings about a root or a CA that depends on one node.
-func isCustodyWarning(text string) bool { return strings.Contains(text, "--custody shared") }
+func isCustodyWarning(text string) bool {
+	return strings.Contains(text, "exists only on node") || strings.Contains(text, "each node signs its own CRL")
+}
 
 // summarize adds what issuer create knows beyond its operation.
 func (cr *creation) summarize(sum *output.Summary, op *wire.Operation) {
@@ -38,11 +40,11 @@ func (cr *creation) summarize(sum *output.Summary, op *wire.Operation) {
 		return
 	}
 	sum.AddField("Root", cr.root.Name)
-	if cr.source == nil {
+	if !cr.isShared(cr.root.Name) && !cr.isShared(name) {
 		sum.Messages = slices.DeleteFunc(sum.Messages, func(m output.Message) bool { return isCustodyWarning(m.Text) })
 		sum.Warn(fmt.Sprintf("Only %s has the root's key, and each node signs its own CRL, so verifiers that check CRLs "+
-			"start to fail after the loss of a node. %s", cr.root.Node, productionAdvice))
-	} else if !cr.isDevelopment() {
+			"start to fail after the loss of a node. %s", cr.custodies[cr.root.Name].Node, productionAdvice))
+	} else if cr.isShared(cr.root.Name) && !cr.isDevelopment() {
 		sum.Warn("The root's key is shared, so one compromised node would force a new root into every trust store. " +
 			"For production, keep the root offline: docs/guides/pki.md")
 	}

@@ -32,7 +32,7 @@ var purposeMeanings = map[string]string{
 var custodyMeanings = map[string]string{
 	string(lifecycle.Distributed): "a separate key pair on each node",
 	string(lifecycle.Singleton):   "one key pair on one node; requires --node",
-	string(lifecycle.Shared):      "the same key pair on every node; requires --escrow or --no-escrow",
+	string(lifecycle.Shared):      "the same key pair on every node, with a recovery copy for the cluster's kit",
 }
 
 func newCmdKeyCreate() *cmdutil.Command {
@@ -42,19 +42,22 @@ func newCmdKeyCreate() *cmdutil.Command {
 		Summary: "create a signing key",
 		Description: `
 			The command waits until the first version can sign, and prints its public keys. Key names
-			cannot be reused. To create a CA key, use 'chancery issuer create'.`,
+			cannot be reused. To create a CA key, use 'chancery issuer create'.
+
+			Verifiers pin SSH keys, artifact keys, and code keys without --issuer. Every node therefore
+			gets the same key pair, and the cluster's kit can restore it from a backup. For other keys,
+			each node generates its own key pair.`,
 		Examples: []string{
 			"chancery key create ci --purpose artifact --alg ES256 --owner release@example.com --reason 'sign release tarballs'",
 			"chancery key create web --purpose token --owner auth@example.com --reason 'session tokens' --label team=auth",
 			"chancery key create people --purpose ssh --owner ops@example.com --reason 'SSH logins'",
-			"chancery key create rel --purpose artifact --custody shared --escrow escrow.pub --owner release@example.com --reason 'sign releases'",
 		},
 		Flags: newKeyFlags(append([]cmdutil.Flag{
 			cmdutil.AlgorithmFlag(lifecycle.Algorithms...),
 			bitsFlag(),
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
 			cmdutil.Enum("custody", "store the private keys according to `MODE`", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
-				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
+				Explain(custodyMeanings).Lenient().DefaultText("shared if verifiers pin the key, otherwise distributed"),
 			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody=singleton or --custody=shared").List().
 				Complete(cmdutil.NodeNames),
 		}, custody.EscrowFlags()...)),
@@ -220,7 +223,7 @@ func sameKey(s *cmdutil.Session, c *client.Client, want wire.CreateKey) error {
 	}
 	if want.Custody == lifecycle.Shared && k.Custody != lifecycle.Shared {
 		return wire.Errorf(wire.AlreadyExists, "key %s already exists with %s custody", k.Name, k.Custody).
-			WithHint("chancery key rotate %s --custody shared --escrow FILE", k.Name)
+			WithHint("chancery key rotate %s --custody shared", k.Name)
 	}
 	s.Receiptf("key %s exists", k.Name)
 	view := keyView(k)

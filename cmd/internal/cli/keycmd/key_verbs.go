@@ -27,9 +27,9 @@ func newCmdKeyRotate() *cmdutil.Command {
 			returns when the version is published, or with a warning if the rotation is paused or
 			waits for a consumer to prove a new algorithm.
 
-			To give every node the same key pair from now on, pass --custody=shared. To change the
-			--escrow or --node settings of a key that is already shared, pass --custody=shared with
-			the new settings.
+			To give every node the same key pair from now on, with a recovery copy for the cluster's
+			kit, pass --custody=shared. The same flag moves a shared key to a new kit, or to new
+			--escrow or --node settings.
 
 			With --alg, an artifact or token key moves to another algorithm. The new version is
 			published only after every required consumer has proven that it verifies the algorithm;
@@ -38,7 +38,7 @@ func newCmdKeyRotate() *cmdutil.Command {
 			"chancery key rotate ci",
 			"chancery key rotate ci --wait active --timeout 2h",
 			"chancery key rotate ci --alg ML-DSA-65",
-			"chancery key rotate ci --custody shared --escrow escrow.pub",
+			"chancery key rotate ci --custody shared",
 		},
 		Flags: append([]cmdutil.Flag{
 			cmdutil.Bool("from-keystores",
