@@ -38,6 +38,7 @@ func (c Cluster) CeremonyProblems(all Ceremony) []Problem {
 			d.formerRoot = d.formerRoot || len(d.reasons) > before && c.underFormerRoot(ca)
 		}
 	}
+	concernsCA := len(d.reasons) > 0
 	var keys, nodes []string
 	for _, k := range all.Keys {
 		if len(k.Lacking) > 0 && c.View.SharedByCeremony(k.Version) {
@@ -53,7 +54,7 @@ func (c Cluster) CeremonyProblems(all Ceremony) []Problem {
 	if len(d.reasons) == 0 {
 		return nil
 	}
-	if len(c.View.ParentCRLs()) == 0 { // before the first ceremony, the kit is only a guess
+	if len(c.View.ParentCRLs()) == 0 && concernsCA { // before the first ceremony, the kit is only a guess
 		d.Hint += "; without a kit: chancery issuer csr ISSUER"
 	}
 	if d.rootExpires {

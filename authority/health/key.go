@@ -68,7 +68,7 @@ func (c Cluster) availability(k *lifecycle.Key, active *lifecycle.Version) []Pro
 // lostKeyHint returns the commands that clear NoKeyPair. Rotating alone does not, because the lost
 // version stays active until the new one's lead has passed.
 func (c Cluster) lostKeyHint(k *lifecycle.Key, nodeStays bool) string {
-	activate := fmt.Sprintf("chancery key activate %s --early --comment TEXT", k.ID)
+	activate := activateEarlyHint(k)
 	next := ReplacementHint(k, c.View.Issuer(k.ID), nodeStays)
 	switch {
 	case next != rotateHint(k): // a new key must replace it

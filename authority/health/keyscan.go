@@ -57,7 +57,11 @@ func (c Cluster) ScanKeys() KeyScan {
 		}
 		reported := c.reportedKeyPairs(reports, k)
 		open, closed := c.leakHoldouts(k.ID)
+		unshared, unshareable := c.unsharedKey(k)
 		if len(notices.found) < maxKeyFindings {
+			for _, notice := range unshareable {
+				notices.record(notice, string(k.ID), "")
+			}
 			notices.leaked(k, closed)
 			notices.keyGrowth(k, false)
 			notices.blockedErasures(k)
@@ -69,7 +73,7 @@ func (c Cluster) ScanKeys() KeyScan {
 		p.leaked(k, open)
 		p.found = append(p.found, reported.problems...)
 		p.keyCertificates(k)
-		for _, problem := range c.KeyProblems(k) {
+		for _, problem := range slices.Concat(c.KeyProblems(k), unshared) {
 			p.record(problem, string(problem.Key), "")
 		}
 		for _, f := range p.found {

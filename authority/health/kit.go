@@ -78,13 +78,16 @@ func (c Cluster) escrowHint(ver *lifecycle.Version, kit *lifecycle.Kit) string {
 	case !kitIsRecipient(c.View.Cluster()): // the recorded kit may be the one that is being replaced
 		return "give the kit its access back, or finish the move to a new kit: " + replaceKitGuide
 	case k.Sharing != nil && k.Sharing.EscrowKeyHash() != kit.EscrowKeySHA256:
-		rotate := rotateHint(k) + " --custody shared --escrow escrow.pub"
+		rotate := rotateHint(k) + " --custody shared"
 		for _, id := range k.Sharing.Nodes {
 			if n := c.View.Node(id); n.Status != lifecycle.Removed {
 				rotate += " --node " + n.Name
 			}
 		}
-		return rotate + ", with the file from cluster bootstrap --kit; this changes the public key: " + replaceKitGuide
+		if len(kit.EscrowKey) == 0 {
+			rotate += " --escrow escrow.pub, with the file from cluster bootstrap --kit"
+		}
+		return rotate + "; this changes the public key: " + replaceKitGuide
 	case ver.Number == k.Active:
 		return "finish its rotation: chancery rotation show " + string(k.ID)
 	}

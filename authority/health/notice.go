@@ -162,12 +162,18 @@ func (p *problems) teamHeldKeys() {
 			case ver.Distrusts():
 			case shared.Provenance.External() && p.isScoped(ver.Created.By):
 				p.add(warning, codeTeamHoldsKey, string(is.Name), hint, "%s, who is not an admin of all keys, supplied the private key of %s version %d", ver.Created.By, is.Name, ver.Number)
-			case escrow != nil && p.isScoped(chosenBy):
+			case escrow != nil && p.isScoped(chosenBy) && !p.isKitEscrow(shared.EscrowKeyHash()):
 				p.add(warning, codeTeamHoldsKey, string(is.Name), hint, "%s, who is not an admin of all keys, chose the escrow key %s, which decrypts %s version %d",
 					chosenBy, shared.EscrowKeyHash(), is.Name, ver.Number)
 			}
 		}
 	}
+}
+
+// isKitEscrow reports whether hash identifies the escrow key of the cluster's kit, or of a former one.
+func (p *problems) isKitEscrow(hash string) bool {
+	c := p.View.Cluster()
+	return (c.Kit != nil && c.Kit.EscrowKeySHA256 == hash) || slices.Contains(c.FormerKitEscrow, hash)
 }
 
 // isScoped reports whether name is a current or revoked principal without the admin role on all keys.

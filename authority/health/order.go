@@ -49,6 +49,7 @@ func SortByUrgency(found []Finding) {
 // findings, and {causes} for their Cause fields.
 var summaries = map[Code]string{
 	HolderMissing:             "{n} copies of shared keys are missing on {causes}",
+	codeKeyNotShared:          "{n} keys that verifiers pin are not shared, or have no escrow copy",
 	SingleHolder:              "{n} shared key versions have no escrow and only one holder ({causes})",
 	TransferStuck:             "{n} transfers of shared keys to {causes} have not finished",
 	SharedKeyExposed:          "{n} shared key versions are still trusted, but the compromised key store of {causes} had copies",

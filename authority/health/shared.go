@@ -32,6 +32,12 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 			Message: fmt.Sprintf("%s version %d is still trusted, but the compromised key store of %s had a copy", k.ID, ver.Number, strings.Join(names, ", "))})
 	}
 	for _, n := range c.View.Nodes() {
+		if c.awaitsReturn(k, ver, n) {
+			problems = append(problems, Problem{Code: HolderMissing, Key: k.ID, Cause: n.Name,
+				Hint:    "bring " + n.Name + " back, and it receives the key by itself: chancery node show " + n.Name,
+				Message: fmt.Sprintf("%s has no copy of %s version %d yet: it %s", n.Name, k.ID, ver.Number, holderPhrases[c.nodeState(n, k.ID)])})
+			continue
+		}
 		if t := c.View.OpenTransfer(k.ID, ver.Number, n.ID); t != nil && c.Now > t.Opened.At.Add(c.transferGrace(t, ver, n)) && (t.Envelope != nil || !n.Signs() || !c.awaitsCeremony(ver)) {
 			problems = append(problems, c.stuckTransfer(t, ver, n))
 		}
@@ -44,6 +50,15 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 		problems = append(problems, c.redundancy(k, ver)...)
 	}
 	return problems
+}
+
+// awaitsReturn reports whether an envelope of a version in use is waiting for a signer that is not running.
+func (c Cluster) awaitsReturn(k *lifecycle.Key, ver *lifecycle.Version, n *lifecycle.Node) bool {
+	t := c.View.OpenTransfer(k.ID, ver.Number, n.ID)
+	if t == nil || t.Envelope == nil || ver.PublishedAt == 0 || c.mustBeReplaced(ver) {
+		return false
+	}
+	return n.Signs() && c.nodeState(n, k.ID) != Running
 }
 
 // exposed reports whether a compromised node had a copy of ver. Such a version must be replaced, so
@@ -157,15 +172,18 @@ func (c Cluster) redundancy(k *lifecycle.Key, ver *lifecycle.Version) []Problem 
 	// Rotation restores an intermediate, so its previous version only needs to keep a holder.
 	issuer, newest := c.View.Issuer(k.ID), c.View.Version(k.ID, k.Newest)
 	superseded := issuer != nil && issuer.Kind == lifecycle.IssuingIssuer && (ver.Number != k.Active || newest.State == lifecycle.PreActivation)
-	if len(holders) == 0 || superseded && len(holders) > 1 {
+	if len(holders) == 0 {
 		return nil
+	}
+	if superseded && len(holders) > 1 {
+		return c.missedActiveVersion(k, ver, holders)
 	}
 	var lacking []string
 	for _, n := range c.View.Nodes() {
 		if t := c.View.OpenTransfer(k.ID, ver.Number, n.ID); t != nil && c.Now <= t.Opened.At.Add(c.transferGrace(t, ver, n)) && (t.Envelope != nil || ver.Provenance() == lifecycle.Adopted) {
 			return nil // about to change
 		}
-		if holders.lack(ver, n) {
+		if holders.lack(ver, n) && !c.awaitsReturn(k, ver, n) {
 			lacking = append(lacking, n.Name)
 		}
 	}
@@ -193,6 +211,23 @@ func (c Cluster) redundancy(k *lifecycle.Key, ver *lifecycle.Version) []Problem 
 	for _, node := range lacking {
 		problems = append(problems, Problem{Code: HolderMissing, Key: k.ID, Cause: node, Hint: hint(node),
 			Message: fmt.Sprintf("%s has no copy of %s version %d%s (holders left: %d)", node, k.ID, ver.Number, use, len(holders))})
+	}
+	return problems
+}
+
+// missedActiveVersion reports the signers that were members when an intermediate's active version was
+// created, and cannot issue until the pending version replaces it.
+func (c Cluster) missedActiveVersion(k *lifecycle.Key, ver *lifecycle.Version, holders Holders) (problems []Problem) {
+	if ver.Number != k.Active {
+		return nil
+	}
+	for _, n := range c.View.Nodes() {
+		missed := n.Joined.At < ver.Created.At && c.View.Instance(k.ID, ver.Number, n.ID) == nil
+		if missed && holders.lack(ver, n) {
+			problems = append(problems, Problem{Code: HolderMissing, Key: k.ID, Cause: n.Name,
+				Hint:    fmt.Sprintf("wait for version %d: chancery rotation show %s; or, once verifiers have its CRL: %s", k.Newest, k.ID, activateEarlyHint(k)),
+				Message: fmt.Sprintf("%s has no copy of %s version %d, so it cannot issue until version %d is active", n.Name, k.ID, ver.Number, k.Newest)})
+		}
 	}
 	return problems
 }

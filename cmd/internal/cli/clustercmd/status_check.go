@@ -55,7 +55,7 @@ func checkStatus(s *cmdutil.Session) error {
 	code, line := statusVerdict(st)
 	if s.Format == output.FormatTable || s.Format == output.FormatWide {
 		fmt.Fprintf(s.Out, "CHANCERY %s: %s | voters=%d reachable=%d can_lose=%d problems=%d keys=%d overdue=%d\n", checkNames[code], perfSafe(line),
-			st.Quorum.Voters, st.Quorum.Reachable, st.Quorum.CanLose, len(st.Problems), st.Keys.Total, st.Keys.Overdue)
+			st.Quorum.Voters, st.Quorum.Reachable, canLose(st), len(st.Problems), st.Keys.Total, st.Keys.Overdue)
 		for _, p := range st.Problems {
 			fmt.Fprintf(s.Out, "%s: %s\n", strings.ToUpper(p.Severity), perfSafe(p.Message))
 			if p.Hint != "" {
@@ -70,6 +70,14 @@ func checkStatus(s *cmdutil.Session) error {
 		return nil
 	}
 	return &cmdutil.SilentError{Exit: code}
+}
+
+// canLose returns how many more nodes can fail before the cluster loses its quorum or a key.
+func canLose(st *wire.Status) int {
+	if st.Redundancy == nil {
+		return st.Quorum.CanLose
+	}
+	return min(st.Quorum.CanLose, st.Redundancy.CanLose)
 }
 
 // perfSafe removes the character "|", after which monitoring systems expect numbers.
