@@ -53,7 +53,11 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 	issuers := map[lifecycle.KeyID]*lifecycle.Issuer{}
 	kitEscrows := map[string]bool{k.escrowSHA256(): true} // this kit's, and those that may be a former kit's
 	var shared []*lifecycle.Version
+	lost := lostKeys{pinned: map[lifecycle.KeyID]bool{}}
 	err = in.Rows(func(t state.Table, _ string, row []byte) error {
+		if err := lost.addRow(t, row); err != nil {
+			return err
+		}
 		switch t {
 		case state.TablePrincipals:
 			var p lifecycle.Principal
@@ -99,6 +103,7 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 	for _, v := range shared {
 		c.addVersion(k, v, issuers[v.Key] != nil, !kitEscrows[v.Shared.EscrowKeyHash()])
 	}
+	c.Failures = append(c.Failures, lost.failures...)
 	if c.RecoveryAdmin == "" {
 		c.Failures = append(c.Failures, "no admin has the kit's recovery key: run chancery cluster set-kit --kit kit.pub")
 	}

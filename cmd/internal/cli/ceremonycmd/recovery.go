@@ -79,7 +79,7 @@ func runCheck(s *cmdutil.Session) error {
 	if err := s.Print(v); err != nil || len(r.Failures) == 0 {
 		return err
 	}
-	return cmdutil.CheckFailedf("the kit cannot fully restore %s: %s", r.File, r.Failures[0])
+	return cmdutil.CheckFailedf("the kit cannot fully restore %s: %s", r.File, strings.Join(r.Failures, "; "))
 }
 
 func newCmdExport() *cmdutil.Command {

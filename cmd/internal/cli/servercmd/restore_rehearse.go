@@ -17,17 +17,24 @@ type rehearsal struct {
 	Kit *kit.BackupCheck `json:"kit"` // nil without --kit
 }
 
-// rehearseEscrow decrypts the escrow copies in a backup, as the ceremony after a restore would. k may
-// be nil.
+// rehearseEscrow decrypts the escrow copies in a backup, as the ceremony after a restore would. It fails
+// if the restore would lose a key that verifiers pin. k may be nil.
 func rehearseEscrow(s *cmdutil.Session, k *kit.Kit, file string) (*rehearsal, error) {
-	if k == nil {
-		return new(rehearsal), nil
-	}
 	b, err := s.OpenBackup(file)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = b.Close() }() // read only
+	if k == nil {
+		lost, err := kit.LostKeys(b)
+		switch {
+		case err != nil:
+			return nil, cmdutil.CheckFailedf("%s: %v", file, err)
+		case len(lost) > 0:
+			return nil, cmdutil.CheckFailedf("%s cannot restore every key: %s", file, strings.Join(lost, "; "))
+		}
+		return new(rehearsal), nil
+	}
 	check, err := k.CheckBackup(b)
 	switch {
 	case err != nil:
