@@ -90,12 +90,11 @@ func newCmdHelpExamples() *cmdutil.Command {
 // examplesPage fits in 80 columns. TestHelpExamples runs its indented lines.
 const examplesPage = `Run these commands as an admin, except those with --context. A context file has
 all that a user or service needs to connect, so copy it to their machine, and
-keep it secret. In production, use --escrow FILE instead of --no-escrow.
+keep it secret.
 
 TLS WITH RENEWAL:
 For a trial, create a CA. If you have one, use its name instead of corp.
-   chancery issuer create corp --custody shared --no-escrow \
-      --owner pki@example.com --reason 'internal TLS'
+   chancery issuer create corp --owner pki@example.com --reason 'internal TLS'
 Permit the service its name. On its machine, get a certificate and renew it.
    chancery principal add web --role signer:corp --dns web.corp.test \
       --context-out web.context
@@ -112,7 +111,7 @@ a server or as a client, and verifies the other with root.pem.
 
 SSH LOGIN:
 Create an SSH CA. Set TrustedUserCAKeys in sshd_config to a copy of people.pub.
-   chancery key create people --purpose ssh --custody shared --no-escrow \
+   chancery key create people --purpose ssh \
       --owner it@example.com --reason 'server logins'
    chancery key export people --out people.pub
 A user gets a certificate for the account of the same name, and ssh finds it.
@@ -120,8 +119,8 @@ A user gets a certificate for the account of the same name, and ssh finds it.
    chancery --context ./carol.context ssh sign ~/.ssh/id_ed25519.pub
 
 SIGN A FILE THAT OPENSSL VERIFIES:
-With --custody shared, all nodes have the same key, as OpenSSL expects.
-   chancery key create release --purpose artifact --custody shared --no-escrow \
+All nodes have the same key, as OpenSSL expects.
+   chancery key create release --purpose artifact \
       --owner release@example.com --reason 'sign releases'
    chancery key export release --out release.pem
    chancery principal add ci --role signer:release --context-out ci.context
