@@ -45,6 +45,9 @@ type Binding struct {
 	Person lifecycle.PersonID `cbor:"9,keyasint,omitempty"`
 	// PersonSub identifies Person. From format 7 on.
 	PersonSub lifecycle.PersonSub `cbor:"10,keyasint,omitempty"`
+
+	// Proposal must be executed before the binding works. It is empty if the binding needed no approval.
+	Proposal string `cbor:"11,keyasint,omitempty"`
 }
 
 // maxBindingAncestors bounds the length of a binding's key ID.

@@ -27,6 +27,7 @@ type Request struct {
 
 	Comment    string // the reason that approvers see; "" = the one in the change itself
 	BreakGlass string // the reason to skip the approvals; "" = wait for them
+	Part       bool   // if the change needs approval, the caller will put its proposal into a change set
 
 	Read string // compose.ReadDigest of the values from which the caller built the change; "" = none
 
@@ -97,6 +98,9 @@ func (s *Service) change(ctx context.Context, req Request, verb permission.Verb,
 		err = s.confirmRefusal(ctx, lead, err)
 	}
 	s.recordOutcome(req, verb, key, r.Outcome, err)
+	if p := ProposalOf(s.View(), r.Outcome); p != nil && err == nil && !req.DryRun {
+		s.executeIfApproved(ctx, p) // an approved change set may contain it
+	}
 	return r, err
 }
 

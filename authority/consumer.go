@@ -34,7 +34,7 @@ func (s *Service) newEnrolment() (secret string, e command.Enrolment) {
 // repeat of the request returns the outcome and an empty token.
 func (s *Service) RegisterConsumer(ctx context.Context, req Request, r command.ConsumerRecord) (Result, string, lifecycle.Instant, error) {
 	secret, enrolment := s.newEnrolment()
-	if r.TestIdentity != nil && lifecycle.Rule(s.View().Cluster().Settings.Approvals, lifecycle.ApprovePrincipals) != nil {
+	if lifecycle.Rule(s.View().Cluster().Settings.Approvals, lifecycle.ApprovePrincipals) != nil {
 		enrolment.ExpiresAt = enrolment.ExpiresAt.Add(lifecycle.DefaultProposalLife)
 	}
 	res, err := s.registerConsumer(ctx, req, r, enrolment)

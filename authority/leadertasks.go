@@ -58,6 +58,8 @@ func (t *LeaderTasks) RunDue(ctx context.Context, v *state.View) time.Duration {
 	var old []string
 	for _, p := range v.Proposals() {
 		switch {
+		case p.Set != "" && !v.Proposal(p.Set).Status.Ended():
+			continue // it is executed and expires with its set
 		case now > p.ExpiresAt:
 			old = append(old, p.ID)
 			continue
@@ -74,7 +76,7 @@ func (t *LeaderTasks) RunDue(ctx context.Context, v *state.View) time.Duration {
 		}
 	}
 	if len(old) > 0 {
-		t.expire(ctx, old)
+		t.expire(ctx, old[:min(len(old), command.MaxOpenProposals)]) // its entry starts the next round
 	}
 	if known := FormatKnown(v); known > v.Cluster().Format {
 		next = min(next, t.raiseFormat(ctx, v, known, now))

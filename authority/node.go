@@ -228,7 +228,9 @@ func (s *Service) nodeChange(ctx context.Context, req Request, name string, make
 		if servers == nil || req.DryRun || moved {
 			return body, refs, nil
 		}
-		if err := s.checkBeforeServers(v, req, body, refs); err != nil {
+		if err := s.checkBeforeServers(v, req, body, refs); CodeOf(err) == state.ApprovalRequired {
+			return body, refs, nil // the servers change when the proposal is executed
+		} else if err != nil {
 			return nil, nil, err
 		}
 		if err := servers(n); err != nil {

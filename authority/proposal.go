@@ -33,7 +33,8 @@ func (s *Service) proposalFor(ctx context.Context, v *state.View, req Request, b
 		return &command.BreakGlass{Plan: command.PlanOf(body), Reason: req.BreakGlass}, nil
 	}
 	reason := cmp.Or(command.ReasonOf(body, req.Comment), noReason)
-	return &command.OpenProposal{ID: "p-" + randomHex(proposalIDBytes), Plan: command.PlanOf(body), Reason: reason, ExpiresAt: s.Now().Add(lifecycle.DefaultProposalLife)}, nil
+	return &command.OpenProposal{ID: "p-" + randomHex(proposalIDBytes), Plan: command.PlanOf(body), Reason: reason, ExpiresAt: s.Now().Add(lifecycle.DefaultProposalLife),
+		Part: req.Part}, nil
 }
 
 // proposalIDBytes is enough randomness for unique ids. Apply refuses a duplicate.
@@ -90,12 +91,20 @@ func (s *Service) Approve(ctx context.Context, req Request, id string, signature
 	if err != nil || r.DryRun {
 		return r, err
 	}
-	if p := s.View().Proposal(id); p != nil && p.Status == lifecycle.ProposalApproved {
-		if err := s.execute(ctx, p); err != nil { // the approval is valid, and LeaderTasks tries again
-			s.log.Warn("carry out an approved proposal", "proposal", id, "err", err)
-		}
+	if p := s.View().Proposal(id); p != nil {
+		s.executeIfApproved(ctx, p)
 	}
 	return r, nil
+}
+
+// executeIfApproved only logs a failure, because the approvals are valid, and LeaderTasks retries.
+func (s *Service) executeIfApproved(ctx context.Context, p *lifecycle.Proposal) {
+	if p.Status != lifecycle.ProposalApproved {
+		return
+	}
+	if err := s.execute(ctx, p); err != nil {
+		s.log.Warn("carry out an approved proposal", "proposal", p.ID, "err", err)
+	}
 }
 
 // Reject lets an approver reject a proposal.
@@ -155,6 +164,9 @@ func (s *Service) CheckProposal(v *state.View, p *lifecycle.Proposal) error {
 	if p.Status.Ended() {
 		return nil
 	}
+	if p.IsSet() {
+		return s.checkChangeSet(v, p)
+	}
 	cmd, err := s.planExecution(v, p, v.Clock())
 	if err != nil {
 		return err
@@ -180,18 +192,21 @@ func (s *Service) CheckProposal(v *state.View, p *lifecycle.Proposal) error {
 func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal, at lifecycle.Instant) (*command.Command, error) {
 	asker := v.Principal(p.RequestedBy)
 	verb := permission.Verb(p.Verb)
-	forTeams := func(r access.Row) bool {
+	// Such a change needs the approvals of principal.write or cluster.write, but only the permission of its own route.
+	borrowsRule := func(r access.Row) bool {
+		return r.Kind == command.Kind(p.PlanKind) && (r.Rule == permission.PrincipalEdit || r.Rule == permission.ClusterEdit)
+	}
+	if n := slices.IndexFunc(access.Table, borrowsRule); n >= 0 {
+		verb = access.Table[n].Right
+	}
+	if command.Kind(p.PlanKind) == command.KindCreateIssuer && p.Verb == lifecycle.ApprovePrincipals {
+		verb = permission.IssuerEdit
+	}
+	isForTeams := func(r access.Row) bool {
 		return r.Kind == command.Kind(p.PlanKind) && r.Own == permission.PrincipalTeam
 	}
-	if state.IsTeamLead(asker) && slices.ContainsFunc(access.Table, forTeams) {
+	if state.IsTeamLead(asker) && slices.ContainsFunc(access.Table, isForTeams) {
 		verb = permission.PrincipalTeam // authorizeReferences limits it to the team
-	}
-	// Such a change needs the approvals of principal.write, but only the permission of its own route.
-	createsCredentials := func(r access.Row) bool {
-		return r.Kind == command.Kind(p.PlanKind) && r.Rule == permission.PrincipalEdit
-	}
-	if n := slices.IndexFunc(access.Table, createsCredentials); n >= 0 {
-		verb = access.Table[n].Right
 	}
 	if d := access.Decide(asker, verb, p.Key); !d.Allowed {
 		return nil, &Denied{d.Why}
@@ -224,23 +239,48 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal, at lifecyc
 
 // execute executes an approved change, with a plan for the current state.
 func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
+	if p.IsSet() {
+		return s.executeParts(ctx, p)
+	}
 	v := s.View()
 	cmd, err := s.planExecution(v, p, s.Now())
 	if err != nil {
 		return err
 	}
-	if o := state.DryRun(v, cmd); !o.OK() {
+	if o := state.DryRun(v, cmd); o.Code == state.ProposalNotOpen {
+		return nil // see below
+	} else if !o.OK() {
 		return o.Err()
 	}
 	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: p.RequestedBy, Person: string(p.Person), Verb: string(p.Verb), Key: string(p.Key), RequestID: p.RequestID,
 		Allowed: true, Detail: "approved as " + p.ID, Index: v.Position().Index}); err != nil {
 		return fmt.Errorf("%w: %w", ErrAudit, err)
 	}
+	if err := s.addApprovedVoter(ctx, v, p); err != nil {
+		return err
+	}
 	o, err := s.propose(ctx, cmd)
 	if o.Code == state.ProposalNotOpen {
 		return nil // LeaderTasks and the request with the last approval may both execute it
 	}
 	return err
+}
+
+// addApprovedVoter changes Raft's configuration before the entry of an approved promotion, as PromoteNode does.
+func (s *Service) addApprovedVoter(ctx context.Context, v *state.View, p *lifecycle.Proposal) error {
+	body, err := PlanOf(p)
+	roles, promotes := body.(*command.SetNodeRoles)
+	if !promotes || !roles.Voter {
+		return err
+	}
+	n := v.Node(roles.ID)
+	if n.Voter {
+		return nil
+	}
+	if err := s.members.AddVoter(ctx, n.ServerID(), n.Addrs.Node); err != nil {
+		return fmt.Errorf("change the voters: %w", err)
+	}
+	return nil
 }
 
 // systemActor is the actor of commands that nobody requested.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -58,7 +59,12 @@ func (c *Client) RevokeToken(ctx context.Context, id string, opts ...Option) (*w
 // BindAccount makes a binding with which one ACME account can be opened. Only this answer
 // contains its key.
 func (c *Client) BindAccount(ctx context.Context, b wire.BindAccount, opts ...Option) (*wire.AccountBinding, error) {
-	return send[wire.AccountBinding](ctx, c, http.MethodPost, wire.PathBindAccount, b, opts)
+	withoutBreakGlass := append(slices.Clip(opts), func(cl *call) { cl.query.Del(wire.QueryBreak) })
+	binding, err := send[wire.AccountBinding](ctx, c, http.MethodPost, wire.PathBindAccount, b, withoutBreakGlass)
+	if wire.CodeOf(err) == wire.ApprovalRequired {
+		return send[wire.AccountBinding](ctx, c, http.MethodPost, wire.PathProposeBinding, b, opts)
+	}
+	return binding, err
 }
 
 // RotateACMESecret draws another secret for the bindings, orders and nonces of ACME clients.

@@ -50,6 +50,15 @@ func (c *Client) WithdrawProposal(ctx context.Context, id string, e wire.EndProp
 	return c.operate(ctx, wire.PathWithdrawProposal, id, e, opts)
 }
 
+// AsPart announces that the change's proposal, if it needs one, will be passed to CombineProposals. The
+// limit on open proposals does not count it. In Proposals, AsPart includes the parts of change sets.
+func AsPart() Option { return Query(wire.QueryPart, "true") }
+
+// CombineProposals opens one proposal for changes that were requested with AsPart.
+func (c *Client) CombineProposals(ctx context.Context, in wire.CombineProposals, opts ...Option) (*wire.Operation, error) {
+	return c.operate(ctx, wire.PathProposals, "", in, opts)
+}
+
 // BreakGlass makes a change at once although it needs approvals. Only people whom the
 // settings name may do that, and it is reported to everybody.
 func BreakGlass(reason string) Option { return Query(wire.QueryBreak, reason) }

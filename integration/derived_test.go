@@ -87,9 +87,10 @@ var derivesNothing = map[string]string{
 	"auth.can-i": onlyData, "consumer.confirm": onlyData, "consumer.end-report": onlyData, "issuer.csr": onlyData, "key.verify": onlyData, "login.challenge": onlyData, "lookup": onlyData,
 	"node.reapply": onlyData, "node.remove-orphan": onlyData, "node.reprovision": onlyData,
 	"key.sign": expiresOrIsRevoked, "key.sign-batch": expiresOrIsRevoked, "key.jwt": expiresOrIsRevoked,
-	"auth.renew":      "a client certificate grants nothing unless its key is registered",
-	"consumer.change": "it changes a principal, which the review of the log must find",
-	"consumer.enrol":  "its token ends with the consumer's principal",
+	"acme.propose-binding": "its binding records its source like that of acme.bind",
+	"auth.renew":           "a client certificate grants nothing unless its key is registered",
+	"consumer.change":      "it changes a principal, which the review of the log must find",
+	"consumer.enrol":       "its token ends with the consumer's principal",
 }
 
 const (

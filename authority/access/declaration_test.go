@@ -59,7 +59,8 @@ func TestTableAgreesWithApply(t *testing.T) {
 			if r.Kind != kind || r.Route == "" {
 				continue
 			}
-			if r.Governed != (len(d.approvals) > 0) {
+			grantsNothing := r.Route == "login" || r.Route == "auth.session" || r.Route == "node.demote" // the caller's own token, or a demotion
+			if r.Governed != (len(d.approvals) > 0 && !grantsNothing) {
 				t.Errorf("route %s has Governed = %t, but the approval verbs of %s are %v", r.Route, r.Governed, kind, d.approvals)
 			} else if rule := cmp.Or(r.Rule, r.Right); r.Governed && !slices.Contains(d.approvals, rule) {
 				t.Errorf("route %s is governed by %s, but the approval verbs of %s are %v", r.Route, rule, kind, d.approvals)

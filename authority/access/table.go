@@ -90,11 +90,12 @@ var Table = []Row{
 	{Route: "principal.show", Words: words("principal show"), Right: permission.PrincipalRead, Own: permission.PrincipalTeam},
 	{Route: "principal.revoke", Words: words("principal revoke"), Right: permission.PrincipalEdit, Own: permission.PrincipalTeam, Kind: command.KindRevokePrincipal, Ends: Fenced, Governed: true, Emergency: true},
 	{Route: "token.list", Words: words("token list", "acme list"), Right: permission.TokenSelf},
-	{Route: "token.create", Words: words("token create"), Right: permission.TokenEdit, Own: permission.PrincipalTeam, Kind: command.KindAddToken},
+	{Route: "token.create", Words: words("token create"), Right: permission.TokenEdit, Own: permission.PrincipalTeam, Kind: command.KindAddToken, Governed: true, Rule: permission.PrincipalEdit},
 	{Route: "token.show", Right: permission.TokenSelf},
 	{Route: "token.revoke", Words: words("token revoke", "acme revoke"), Right: permission.TokenEdit, Own: permission.TokenSelf, Kind: command.KindRevokeToken, Ends: Fenced, Emergency: true},
 	{Route: "source.revoke", Name: "source revoke", Right: permission.TokenEdit, Own: permission.TokenSelf, Kind: command.KindRevokeSources, Ends: Fenced, Emergency: true}, // --compromised
 	{Route: "acme.bind", Words: words("acme bind"), Right: permission.TokenEdit},
+	{Route: "acme.propose-binding", Name: "acme propose-binding", Right: permission.TokenEdit, Kind: command.KindAuthorizeBinding, Governed: true, Rule: permission.PrincipalEdit},
 	{Name: "acme account", Right: permission.TokenSelf, Kind: command.KindAddAccount}, // a client of the protocol opens it
 	{Route: "idp.list", Words: words("idp list"), Right: permission.PrincipalRead},
 	{Route: "idp.show", Words: words("idp show"), Right: permission.PrincipalRead},
@@ -116,8 +117,8 @@ var Table = []Row{
 	{Route: "node.list", Words: words("node list"), Right: permission.NodeRead},
 	{Route: "node.show", Words: words("node show", "node wait"), Right: permission.NodeRead},
 	{Route: "node.tunnel"}, // the other node authorizes what is sent through it
-	{Route: "node.token", Words: words("node token"), Right: permission.NodeEdit, Kind: command.KindAddJoinToken},
-	{Route: "node.promote", Words: words("node promote"), Right: permission.NodeEdit, Kind: command.KindSetNodeRoles, Ends: Fenced},
+	{Route: "node.token", Words: words("node token"), Right: permission.NodeEdit, Kind: command.KindAddJoinToken, Governed: true, Rule: permission.ClusterEdit},
+	{Route: "node.promote", Words: words("node promote"), Right: permission.NodeEdit, Kind: command.KindSetNodeRoles, Ends: Fenced, Governed: true, Rule: permission.ClusterEdit},
 	{Route: "node.demote", Words: words("node demote"), Right: permission.NodeEdit, Kind: command.KindSetNodeRoles, Ends: Fenced},
 	{Name: "node status", Kind: command.KindSetNodeStatus, Ends: Fenced}, // what both of the following enter
 	{Route: "node.quarantine", Words: words("node quarantine", "node drain", "node resume"), Right: permission.NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced, Emergency: true},
@@ -188,6 +189,7 @@ var Table = []Row{
 	{Route: "proposal.approve", Words: words("proposal approve"), Right: permission.ProposalApprove, Kind: command.KindApprove},
 	{Route: "proposal.reject", Words: words("proposal reject"), Right: permission.ProposalApprove, Kind: command.KindRejectProposal},
 	{Route: "proposal.withdraw", Words: words("proposal withdraw"), Right: permission.ProposalWithdraw, Kind: command.KindWithdrawProposal},
+	{Route: "proposal.combine", Name: "proposal combine", Right: permission.ProposalWithdraw, Kind: command.KindOpenChangeSet},
 	{Name: "propose", Kind: command.KindOpenProposal}, // what a governed change turns into
 	{Name: "break glass", Right: permission.ProposalBreak, Kind: command.KindBreakGlass, Ends: Fenced},
 

@@ -188,8 +188,13 @@ func (d *Service) checkBinding(raw []byte, m *Message, s *sender) (*authority.Bi
 		return nil, refuse(Unauthorized, "the binding is for another account key")
 	case string(b.Issuer) != m.Issuer:
 		return nil, refuse(Unauthorized, "the binding is for issuer %s, not %s", b.Issuer, m.Issuer)
-	case d.now() >= b.ExpiresAt:
-		return nil, refuse(Unauthorized, "the binding ended at %s: ask for another", b.ExpiresAt)
+	}
+	expires, approved := b.Expiry(d.Authority.View())
+	if !approved {
+		return nil, refuse(Unauthorized, "the binding has not been approved: run chancery proposal show %s", b.Proposal)
+	}
+	if d.now() >= expires {
+		return nil, refuse(Unauthorized, "the binding ended at %s: ask for another", expires)
 	}
 	return &b, nil
 }

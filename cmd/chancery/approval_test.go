@@ -14,6 +14,14 @@ func TestBlockedProposals(t *testing.T) {
 	liveStories(t, "testdata/blocked", "--nodes", "1")
 }
 
+func TestApprovedSecrets(t *testing.T) {
+	liveStories(t, "testdata/approvedsecrets", "--nodes", "1")
+}
+
+func TestChangeSet(t *testing.T) {
+	liveStories(t, "testdata/changeset", "--nodes", "1")
+}
+
 func TestApprovedReport(t *testing.T) {
 	liveStories(t, "testdata/approvedreport", "--nodes", "1")
 }

@@ -191,6 +191,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "principal.add: lift single sign-on only", body: `{"name":"staff","take":true,"sso_only":true}`, want: only(asAdmin)},
 		{name: "token.create: single sign-on only", body: `{"principal":"staff"}`, want: expect{}},
 		{name: "source.revoke: unrecorded", body: `{"sources":["unrecorded:$t"]}`, want: only(asAdmin)},
+		{name: "acme.propose-binding", body: `{"principal":"$t","issuer":"$t-ca"}`, want: only(asAdmin)},
 		{name: "acme.bind", body: `{"principal":"$t","issuer":"$t-ca"}`, want: only(asAdmin)},
 		{name: "acme.rotate-secret", body: `{}`, want: only(asAdmin)},
 		{name: "idp.list", want: only(auditors)},
@@ -302,6 +303,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "proposal.show", object: "$proposal", want: only(proposalReaders)},
 		{name: "proposal.statement", object: "$proposal", want: only(proposalReaders)},
 		{name: "proposal.reject", object: "$proposal", body: comment, want: only(asApprover)},
+		{name: "proposal.combine: a proposal that is no part", body: `{"parts":["$proposal"]}`, want: expect{"invalid": anyRole &^ (asSession | asOtherSession)}},
 		{name: "proposal.withdraw", object: "$proposal", body: comment, want: only(asOwner)},
 
 		{name: "operation.list", object: "?principal=$t", shows: "$operation", want: expect{allowed: operationReaders, hidden: outsiders&^asRoleRemoved | notAuditors}},

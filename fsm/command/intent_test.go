@@ -90,6 +90,11 @@ func approvable() []Body {
 		case *PrepareVersion:
 			c.Sharing = fullSharing()
 			out = append(out, c)
+		case *AddJoinToken:
+			c.MACKey, c.PublicKey = nil, filled(1)
+			out = append(out, c)
+		case *AddToken, *SetNodeRoles, *AuthorizeBinding:
+			out = append(out, c)
 		case *ShareKey, *DropProfile, *CrossSignRoot, *MoveIssuer, *AuthorizeImport:
 			out = append(out, c)
 		case *RegisterConsumer:
@@ -123,7 +128,7 @@ func everyName() (n lifecycle.NameConstraints) {
 // who approved the one must not have approved the other. A field that is new in a policy
 // or in the settings and has no line yet fails here.
 func TestIntentHoldsEveryParameter(t *testing.T) {
-	planned := []string{"ScheduleDestroy.DestroyAt", "ScheduleDestroy.Cancel", "ActivateVersion.Early", "CreateIssuer.Key.Issuer"} // a planned time; and what is no intent at all
+	planned := []string{"ScheduleDestroy.DestroyAt", "ScheduleDestroy.Cancel", "ActivateVersion.Early", "CreateIssuer.Key.Issuer", "AddJoinToken.MACKey"} // a planned time; and what is no intent at all
 	for _, body := range approvable() {
 		if err := body.Check(); err != nil {
 			t.Fatalf("%s: %v", body.Kind(), err)

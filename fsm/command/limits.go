@@ -40,6 +40,7 @@ const (
 	MaxArmorBytes    = 2 << 10            // an SSH signature in armor, under 800
 	MaxOpenProposals = 1000               // at the same time; nobody reads more
 	MaxOpenOfOne     = 64                 // of one requester, so that others can also open some
+	MaxOpenRemovals  = 16                 // of one requester for one principal; a further one replaces the oldest
 	MaxProposalLife  = 30 * lifecycle.Day // later, people have forgotten what the proposal was about
 
 	MaxKIDs          = 256  // public keys in a trust set that somebody confirms, before Format8; see KIDLimit

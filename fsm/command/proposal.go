@@ -45,7 +45,14 @@ func (p Plan) check() error {
 // format returns Format6 if the plan needs it. A lower Format is not required of a plan, because
 // released nodes do not require it.
 func (p Plan) format() uint64 {
-	if b, err := p.Open(); err == nil && FormatOf(b) >= Format6 {
+	b, err := p.Open()
+	if err != nil {
+		return 0
+	}
+	if c, ok := b.(newlyGoverned); ok && c.governedFromFormat10() {
+		return Format10
+	}
+	if FormatOf(b) >= Format6 {
 		return FormatOf(b)
 	}
 	return 0
@@ -57,11 +64,14 @@ type OpenProposal struct {
 	Plan      Plan              `cbor:"2,keyasint"`
 	Reason    string            `cbor:"3,keyasint"`
 	ExpiresAt lifecycle.Instant `cbor:"4,keyasint"`
+
+	// Part announces that the requester will put the proposal into a change set. From Format 10 on.
+	Part bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
 }
 
 func (*OpenProposal) Kind() Kind { return KindOpenProposal }
 
-func (c *OpenProposal) format() uint64 { return c.Plan.format() }
+func (c *OpenProposal) format() uint64 { return max(c.Plan.format(), format10If(c.Part)) }
 
 func (c *OpenProposal) Check() error {
 	if err := cmp.Or(lifecycle.CheckProposalID(c.ID), text("reason", c.Reason, true)); err != nil {

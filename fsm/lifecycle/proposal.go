@@ -60,6 +60,45 @@ type Proposal struct {
 	// OpenedWith records the requester's credential in Source, so that a report of it ends the proposal.
 	// Its Credential is empty. From Format 10 on.
 	OpenedWith *Registration `cbor:"30,keyasint,omitempty" json:",omitempty"`
+
+	// Removal is set if the change only removes roles or credentials. The limits on open proposals do not
+	// count it. From Format 10 on, like the fields below.
+	Removal bool `cbor:"31,keyasint,omitempty" json:",omitempty"`
+
+	// Part is set if the proposal was opened for a change set. Once it is in one, Set has the set's ID, After
+	// has the part that must be executed first, and Approvals are signatures over the set's statement.
+	Part  bool   `cbor:"32,keyasint,omitempty" json:",omitempty"`
+	Set   string `cbor:"33,keyasint,omitempty" json:",omitempty"`
+	After string `cbor:"34,keyasint,omitempty" json:",omitempty"`
+
+	// A change set has no plan. It has the IDs of its parts, the changes that its requester will send after
+	// them, and the rules that all these had to meet when it was opened.
+	Parts []string       `cbor:"35,keyasint,omitempty" json:",omitempty"`
+	Later []LaterChange  `cbor:"36,keyasint,omitempty" json:",omitempty"`
+	Rules []ApprovalRule `cbor:"37,keyasint,omitempty" json:",omitempty"`
+}
+
+// IsSet reports whether the proposal is a change set.
+func (p *Proposal) IsSet() bool { return len(p.Parts) > 0 }
+
+// UnusedLater counts the later changes of a change set that its requester has not sent yet.
+func (p *Proposal) UnusedLater() (n int) {
+	for _, c := range p.Later {
+		if !c.Used {
+			n++
+		}
+	}
+	return n
+}
+
+// LaterChange is a change in a change set that can be planned only after the set's parts are executed.
+type LaterChange struct {
+	Digest string `cbor:"1,keyasint"` // of its intent, without the lines that the leader plans
+
+	// Base is the Proposal.Base that the change must have. It is empty if the object does not exist yet, or
+	// if an earlier change of the set modifies it.
+	Base string `cbor:"2,keyasint,omitempty"`
+	Used bool   `cbor:"3,keyasint,omitempty"`
 }
 
 // FrozenApprover is a person who may approve a proposal, with the keys at the time when it

@@ -127,7 +127,7 @@ func TestWhatNeedsApproval(t *testing.T) {
 		"an operator to ask in one's name": {role("puppet", lifecycle.Operator), state.ApprovalRequired},
 		"an approver revoked":              {&command.RevokePrincipal{Name: "bob"}, ""}, // one person must be enough
 		"a seal lifted":                    {&command.LiftSeal{Node: f.nodes[0], ID: sealID(1)}, state.ApprovalRequired},
-		"a token in an approver's name":    {f.token("token-alice", "alice"), state.Denied},
+		"a token in an approver's name":    {f.token("token-alice", "alice"), state.ApprovalRequired},
 		"a new key with milder rules": {func() command.Body {
 			k := newKey("fresh", f.nodes...)
 			k.Policy.Approvals = []lifecycle.ApprovalRule{{Verb: lifecycle.ApproveDestroy, Needs: 1, Approvers: []string{"alice"}}}
@@ -137,14 +137,14 @@ func TestWhatNeedsApproval(t *testing.T) {
 		"revocation":                  {revoke(lifecycle.KeyCompromise), ""},
 		"a hold":                      {revoke(lifecycle.CertificateHold), state.IllegalTransition},
 		"a narrower policy":           {wide(func(p *lifecycle.Policy) { p.MaxTTL -= 1000 }), ""},
-		"the same settings":           {f.settings(func(s *lifecycle.Settings) { s.PublicURL = "https://x.example" }), ""},
+		"the same settings":           {f.settings(func(*lifecycle.Settings) {}), ""},
+		"another setting":             {f.settings(func(s *lifecycle.Settings) { s.PublicURL = "https://x.example" }), state.ApprovalRequired},
 		"a signer":                    {role("carla", lifecycle.Signer), state.ApprovalRequired},
-		"an auditor":                  {role("carla", lifecycle.Auditor), ""},
+		"an auditor":                  {role("carla", lifecycle.Auditor), state.ApprovalRequired},
 		"another way in for a signer": {replace(signer("carl", "*", certA)), state.ApprovalRequired},
 		"fewer keys for a signer":     {replace(signer("carl", "x-*")), ""},
 		"a signer revoked":            {&command.RevokePrincipal{Name: "carl"}, ""},
-		"a token of a signer":         {f.token("token-carl", "carl"), ""},
-		"one's own token":             {f.token("token-admin", ledgertest.Admin), ""},
+		"a token of a signer":         {f.token("token-carl", "carl"), state.ApprovalRequired},
 		"quarantine":                  {&command.SetNodeStatus{ID: f.nodes[0], Status: lifecycle.Quarantined}, ""},
 		"a rotation":                  {&command.PrepareVersion{Key: ci, Version: 2, Instances: intents(ci, 2, f.nodes...)}, ""},
 		"a destruction called off":    {cancelDestroy(1), state.IllegalTransition},

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -108,6 +109,22 @@ func (f *fixture) status(n int, want lifecycle.ProposalStatus) *lifecycle.Propos
 
 func (f *fixture) execution(n int, body command.Body) *command.ExecuteProposal {
 	return &command.ExecuteProposal{Proposal: pid(n), Plan: command.PlanOf(body)}
+}
+
+// okApproved applies a command of the admin with the approvals of alice and bob.
+func (f *fixture) okApproved(body command.Body) {
+	f.Helper()
+	f.okApprovedAs(ledgertest.Admin, body)
+}
+
+func (f *fixture) okApprovedAs(actor string, body command.Body) {
+	f.Helper()
+	n := 1<<32 + int(f.l.View().Position().Index)
+	if o := f.as(actor, f.opening(n, body)); !o.OK() {
+		f.Fatalf("propose %s: %v", body.Kind(), o.Err())
+	}
+	f.approvedBy(n, "alice", "bob")
+	f.ok(f.execution(n, body))
 }
 
 func (f *fixture) approvedBy(n int, names ...string) {

@@ -44,6 +44,8 @@ func permissionCases(p *pki) []permissionCase {
 		{&command.RevokePrincipal{Name: "ops"}, "admin:*"},
 		{&command.AddToken{Principal: "ops"}, "admin:*"},
 		{&command.AddToken{Principal: "caller"}, "auditor:none"},
+		{&command.AuthorizeBinding{Principal: "ops"}, "admin:*"},
+		{&command.OpenChangeSet{}, "auditor:none"},
 		{github(), "admin:*"},
 
 		{newKey("new", p.nodes...), "operator:new"},

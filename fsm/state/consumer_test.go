@@ -495,7 +495,7 @@ func TestInstancesUnderNewNames(t *testing.T) {
 // TestAskingLessOfARequiredConsumerIsGuarded: else one person opens every gate.
 func TestAskingLessOfARequiredConsumerIsGuarded(t *testing.T) {
 	f := governed(t)
-	f.ok(f.registering(verifier(eu, lifecycle.Required, 2, ci)))
+	f.okApproved(f.registering(verifier(eu, lifecycle.Required, 2, ci)))
 	waive := &command.WaiveConsumer{Consumer: eu, Key: ci, Version: 1, Gate: lifecycle.GateWithdraw, Until: f.now().Add(lifecycle.Day), Comment: "down"}
 	enrol := &command.Enrolment{Hash: secretHash("x"), ExpiresAt: f.now().Add(lifecycle.Day)}
 	longer := verifier(eu, lifecycle.Required, 2, ci)
@@ -505,7 +505,7 @@ func TestAskingLessOfARequiredConsumerIsGuarded(t *testing.T) {
 		&command.UpdateConsumer{Consumer: verifier(eu, lifecycle.Required, 2, ci), Enrolment: enrol}} {
 		f.no(state.ApprovalRequired, body)
 	}
-	f.no(state.Denied, f.token("token-0009", eu)) // it would confirm in its name
+	f.no(state.ApprovalRequired, f.token("token-0009", eu)) // it would confirm in its name
 	f.ok(&command.UpdateConsumer{Consumer: verifier(eu, lifecycle.Required, 3, ci)})
 	f.ok(f.opening(7, waive))
 	f.approvedBy(7, "alice", "bob")
@@ -513,7 +513,7 @@ func TestAskingLessOfARequiredConsumerIsGuarded(t *testing.T) {
 	if c := f.l.View().Consumer(eu); len(c.Waivers) != 1 || c.Waivers[0].By != "admin" {
 		t.Errorf("waivers %+v", c.Waivers)
 	}
-	f.ok(f.registering(verifier("adviser", lifecycle.Advisory, 1, ci)))
+	f.okApproved(f.registering(verifier("adviser", lifecycle.Advisory, 1, ci)))
 	waive.Consumer = "adviser" // no gate waits for it, so a waiver has no effect
 	if o := state.DryRun(f.l.View(), f.l.Command(waive)); o.Code == state.ApprovalRequired {
 		t.Errorf("waiving an advisory consumer needs approval: %s", o.Detail)

@@ -67,8 +67,8 @@ func TestConsumerWithJWTRuleHasFewerKeys(t *testing.T) {
 
 func TestNewConsumerJWTRuleNeedsApproval(t *testing.T) {
 	f := governed(t)
-	f.ok(f.registering(verifier(eu, lifecycle.Required, 1, ci)))
-	f.ok(github(idpKey("k1")))
+	f.okApproved(f.registering(verifier(eu, lifecycle.Required, 1, ci)))
+	f.okApproved(github(idpKey("k1")))
 	f.no(state.ApprovalRequired, consumerRules(t, "github sub=api"))
 }
 

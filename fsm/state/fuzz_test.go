@@ -36,6 +36,7 @@ func FuzzApply(f *testing.F) {
 	fx.ok(fx.sealing(0, 1, "other"))
 	fx.ok(signer("bob", "*"))
 	fx.ok(suspend(2))
+	fx.ok(fx.registering(verifier(eu, lifecycle.Required, 1, ci)))
 	fx.ok(approver("alice", ed25519Key("alice")))
 	fx.ok(fx.settings(func(s *lifecycle.Settings) {
 		for _, v := range []lifecycle.ApprovalVerb{lifecycle.ApproveResume, lifecycle.ApproveCluster, lifecycle.ApprovePrincipals} {
@@ -45,7 +46,6 @@ func FuzzApply(f *testing.F) {
 	fx.ok(fx.opening(1, resume(2)))
 	fx.ok(fx.opening(2, resume(2)))
 	fx.approvedBy(2, "alice")
-	fx.ok(fx.registering(verifier(eu, lifecycle.Required, 1, ci)))
 	fx.says(confirming(eu, fx.kids(2), nil, "web-1"))
 	rows, next := fx.l.Rows(), fx.l.View().Position().Index+1
 	for _, b := range []command.Body{genesis(), newKey("other", fx.nodes...), &command.PrepareVersion{Key: ci, Version: 3, Instances: intents(ci, 3, fx.nodes...)},

@@ -193,7 +193,7 @@ func TestFixedKeysAreNotFetched(t *testing.T) {
 // who has an identity there.
 func TestChangedIDPNeedsApproval(t *testing.T) {
 	f := governed(t)
-	f.ok(github(idpKey("k1")))
+	f.okApproved(github(idpKey("k1")))
 	changed := github(idpKey("k2"))
 	changed.Replace = true
 	f.no(state.ApprovalRequired, changed)

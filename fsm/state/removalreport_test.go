@@ -142,7 +142,7 @@ func TestReportInRemovalRequiresAdmin(t *testing.T) {
 	f := newTheft(t)
 	account := withCertificate("pay-bot", lifecycle.Auditor, "pay-*")
 	account.Principal.Kind, account.Principal.Grants = lifecycle.Service, nil
-	f.mustAs("lead", account)
+	f.okApprovedAs("lead", account)
 	credential := lifecycle.ClientCertSource(account.Principal.Certs[0])
 	account.Replace, account.Principal.Certs = true, nil
 	v := f.l.View()

@@ -109,7 +109,7 @@ func TestApprovedProposalCannotReturnReportedKey(t *testing.T) {
 	f, key := governed(t), ed25519Key("stolen")
 	first := approver("first", key)
 	first.Principal.Grants = nil
-	f.ok(first)
+	f.okApproved(first)
 	f.ok(f.opening(1, approver("second", key)))
 	f.reportCredential("first")
 	f.approvedBy(1, "alice", "bob")

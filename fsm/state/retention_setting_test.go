@@ -28,10 +28,11 @@ func TestRetentionRequiresFormat5(t *testing.T) {
 	}
 }
 
+// From format 10 on, every change of a setting requires approval.
 func TestShorterRetentionRequiresApproval(t *testing.T) {
 	for name, set := range retentionSetters {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t)
+			f := newFixtureWithFormat(t, command.Format9)
 			to := func(days lifecycle.Milliseconds) *command.SetSettings {
 				return f.settings(func(s *lifecycle.Settings) { set(s, days*lifecycle.Day) })
 			}

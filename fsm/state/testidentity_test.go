@@ -166,12 +166,8 @@ func TestTestGrantsNeedTheSignerRoleAndApproval(t *testing.T) {
 			s.Approvals = append(s.Approvals, lifecycle.ApprovalRule{Verb: verb, Needs: 1, Approvers: []string{"ada"}})
 		}
 	}))
-	for name, body := range grants {
-		if name == "token" { // its creator would have the secret
-			f.no(state.Denied, body)
-		} else {
-			f.no(state.ApprovalRequired, body)
-		}
+	for _, body := range grants {
+		f.no(state.ApprovalRequired, body)
 	}
 	f.ok(f.opening(1, grants["register"]))
 	f.approvedBy(1, "ada")
@@ -188,7 +184,7 @@ func TestTestGrantsNeedTheSignerRoleAndApproval(t *testing.T) {
 
 func TestExcusingProbeOptionsNeedApproval(t *testing.T) {
 	f := governed(t)
-	f.ok(f.registering(probedAs("")))
+	f.okApproved(f.registering(probedAs("")))
 	clientsOnly, noProbe := probedAs(""), probedAs("")
 	clientsOnly.ClientsOnly, noProbe.NoProbe = true, true
 	f.no(state.ApprovalRequired, &command.UpdateConsumer{Consumer: clientsOnly})

@@ -191,7 +191,7 @@ func TestDroppedIsRecordedOncePerState(t *testing.T) {
 
 func TestExcusingMachinesNeedsApproval(t *testing.T) {
 	f, record := governed(t), verifier(eu, lifecycle.Required, 1, ci)
-	f.ok(f.registering(record))
+	f.okApproved(f.registering(record))
 	f.says(confirming(eu, nil, nil, "a"))
 	record.Ephemeral = true
 	f.no(state.ApprovalRequired, &command.UpdateConsumer{Consumer: record})

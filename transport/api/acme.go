@@ -16,6 +16,10 @@ import (
 
 func init() {
 	declare(posting("acme.bind", wire.PathBindAccount, "Let somebody open one account of the ACME protocol", (*call).bindAccount).ofKind(sign, wire.MaxLoginBytes).answers(of[wire.AccountBinding]()))
+	declare(changing("acme.propose-binding", wire.PathProposeBinding, "Create a binding that works once it is approved; use it if acme.bind returns approval_required", (*call).proposeBinding,
+		effects(func(p *planned, c *command.AuthorizeBinding) {
+			p.say("the requester would have a binding for ACME accounts that get certificates from %s as %s", c.Issuer, c.Principal)
+		})).answers(of[wire.AccountBinding]()))
 	declare(changing("acme.rotate-secret", wire.PathRotateACME, "Have the leader draw a new secret for the bindings, orders and nonces of ACME clients", (*call).rotateACMESecret,
 		effects(func(p *planned, c *command.RotateACMESecret) {
 			if c.AtOnce {
@@ -41,11 +45,35 @@ func (c *call) bindAccount(in *wire.BindAccount) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	return c.writeBinding(b)
+}
+
+// proposeBinding is bindAccount for a binding that needs approval.
+func (c *call) proposeBinding(req authority.Request, in *wire.BindAccount) (any, error) {
+	if err := c.may(permission.TokenEdit, ""); err != nil {
+		return nil, err
+	}
+	if c.ACME == nil {
+		return nil, wire.Errorf(wire.NotAvailable, "the leader binds no accounts")
+	}
+	r, b, err := c.Service.ProposeBinding(c.r.Context(), req, in.Principal, in.Issuer, in.TTL, in.Uses)
+	if err != nil || r.DryRun {
+		return c.operation(requested{subject: in.Principal}, r, err)
+	}
+	w, err := c.writeBinding(b)
+	if err != nil {
+		return nil, err
+	}
+	_, w.Approval = proposedSecret[*command.AuthorizeBinding](c, r)
+	return w, nil
+}
+
+func (c *call) writeBinding(b authority.Binding) (*wire.AccountBinding, error) {
 	credential, err := c.ACME.Write(c.r.Context(), b)
 	if err != nil {
 		return nil, err
 	}
-	w := wire.AccountBinding{Account: b.ID, Principal: b.Principal, Issuer: string(b.Issuer), KeyID: credential.KeyID, HMACKey: credential.MACKey,
+	w := &wire.AccountBinding{Account: b.ID, Principal: b.Principal, Issuer: string(b.Issuer), KeyID: credential.KeyID, HMACKey: credential.MACKey,
 		ExpiresAt: wire.Time(b.ExpiresAt), RequestID: c.requestID, Position: transport.Position(c.Service.View().Position())}
 	if base := acmeBase(c.Service.View().Cluster().Settings, c.PublicURL, c.TLSHosts); base != "" {
 		w.Directory = base + "/acme/" + w.Issuer + "/directory"

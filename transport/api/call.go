@@ -374,6 +374,9 @@ func (c *call) request(body any) (authority.Request, error) {
 	req := authority.Request{Caller: c.caller, RequestID: c.requestID, Digest: [32]byte(h.Sum(nil)), DryRun: plan, BreakGlass: why,
 		Read: c.r.Header.Get(wire.HeaderRead)}
 	if err == nil {
+		req.Part, err = c.flag(wire.QueryPart)
+	}
+	if err == nil {
 		err = cmp.Or(c.takeSignature(&req), c.takeClientFormat(&req))
 	}
 	return req, err

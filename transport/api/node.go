@@ -21,7 +21,7 @@ import (
 func init() {
 	declare(reading[wire.List[wire.Node]]("node.list", wire.PathNodes, "Members and former members, all of them unless a limit is given", (*call).listNodes, paged...).forConsole())
 	declare(reading[wire.Node]("node.show", wire.PathNode, "A node", (*call).showNode))
-	declare(changing("node.token", wire.PathJoinTokens, "Let one node in", (*call).createJoinToken).answers(of[wire.JoinToken]()))
+	declare(changing("node.token", wire.PathJoinTokens, "Let one node in", (*call).createJoinToken, effects(joinTokenEffects)).answers(of[wire.JoinToken]()))
 	declare(changing("node.promote", wire.PathPromote, "Give a node a vote, or let it sign", (*call).promoteNode, effects(nodeRolesEffects)))
 	declare(changing("node.demote", wire.PathDemote, "Take a node's vote away", (*call).demoteNode))
 	declare(changing("node.quarantine", wire.PathQuarantine, "Stop a node from signing, or take that back", (*call).quarantineNode, effects(nodeStatusEffects)))
@@ -152,6 +152,9 @@ func (c *call) createJoinToken(req authority.Request, in *wire.CreateJoinToken) 
 	out := wire.JoinToken{ID: r.Outcome.Subject, RequestID: r.RequestID, Position: c.newPosition()}
 	if t := c.snap.JoinToken(out.ID); t != nil && !r.DryRun {
 		out.ExpiresAt = wire.Time(t.ExpiresAt)
+	}
+	if plan, op := proposedSecret[*command.AddJoinToken](c, r); op != nil {
+		out.ID, out.ExpiresAt, out.Approval = plan.ID, wire.Time(plan.ExpiresAt), op
 	}
 	if secret.ID != "" {
 		if out.Token, out.Command, err = c.EncodeJoinToken(secret); err != nil {

@@ -249,6 +249,8 @@ func (r *route) querySchema(name string) object {
 		return object{"type": "string", "format": "date-time"}
 	case wire.QueryRequest:
 		return object{"type": "string", "format": "uuid"}
+	case wire.QueryPart:
+		return object{"type": "boolean", "description": "the change's proposal is for a change set; in a list, include the parts of change sets"}
 	case wire.QueryBreak:
 		return object{"type": "string", "description": "why the change must not wait for the approvals it needs"}
 	case wire.QuerySelector:

@@ -48,7 +48,7 @@ func init() {
 		}))
 	declare(reading[wire.List[wire.Token]]("token.list", wire.PathTokens, "List tokens: one's own, or all", (*call).listTokens, with(paged, wire.QueryActor, wire.QueryPerson)...).
 		omits("the tokens and ACME accounts of others", permission.TokenEdit))
-	declare(changing("token.create", wire.PathTokens, "Make a bearer token; its secret is in the answer and nowhere else", (*call).createToken).answers(of[wire.CreatedToken]()))
+	declare(changing("token.create", wire.PathTokens, "Make a bearer token; its secret is in the answer and nowhere else", (*call).createToken, effects(tokenEffects)).answers(of[wire.CreatedToken]()))
 	declare(reading[wire.Token]("token.show", wire.PathToken, "A token without its secret", (*call).showToken))
 	declare(changing("token.revoke", wire.PathRevokeToken, "End a token", (*call).revokeToken,
 		effects(func(p *planned, c *command.RevokeToken) {
@@ -285,6 +285,9 @@ func (c *call) createToken(req authority.Request, in *wire.CreateToken) (any, er
 	}
 	out := wire.CreatedToken{Secret: secret, RequestID: r.RequestID}
 	out.Token, out.Position = c.createdToken(r), c.newPosition()
+	if plan, op := proposedSecret[*command.AddToken](c, r); op != nil {
+		out.ID, out.ExpiresAt, out.Approval = plan.ID, wire.Time(plan.ExpiresAt), op
+	}
 	if out.Principal == "" {
 		out.Principal, out.Label = in.Principal, in.Label
 	}

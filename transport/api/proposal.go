@@ -17,7 +17,7 @@ import (
 )
 
 func init() {
-	declare(reading[wire.List[wire.Proposal]]("proposal.list", wire.PathProposals, "Changes that wait for approvals, oldest first; with state ended those that are over, newest first; with executed, rejected, withdrawn or expired those that ended so, by id", (*call).listProposals, with(paged, wire.QueryState)...).scoped().forConsole().
+	declare(reading[wire.List[wire.Proposal]]("proposal.list", wire.PathProposals, "Changes that wait for approvals, oldest first; with state ended those that are over, newest first; with executed, rejected, withdrawn or expired those that ended so, by id", (*call).listProposals, with(paged, wire.QueryState, wire.QueryPart)...).scoped().forConsole().
 		omits("proposals", permission.ProposalRead))
 	declare(reading[wire.Proposal]("proposal.show", wire.PathProposal, "A proposal, and what it would do", (*call).showProposal).scoped().forConsole())
 	declare(reading[nothing]("proposal.statement", wire.PathStatement, "The exact text that approvers sign", (*call).showStatement).sends(wire.TypeText).scoped().forConsole())
@@ -123,8 +123,14 @@ func (c *call) listProposals() (any, error) {
 	if want != "" && want.Ended() {
 		return c.endedProposals(want)
 	}
+	withParts, err := c.flag(wire.QueryPart)
+	if err != nil {
+		return nil, err
+	}
 	visible := c.visibleProposals()
-	items := slices.DeleteFunc(slices.Clone(c.snap.Proposals()), func(p *lifecycle.Proposal) bool { return want != "" && p.Status != want || !visible(p) })
+	items := slices.DeleteFunc(slices.Clone(c.snap.Proposals()), func(p *lifecycle.Proposal) bool {
+		return (want != "" && p.Status != want) || (isInSet(p) && !withParts) || !visible(p)
+	})
 	l, err := pageOf(c, items, func(p *lifecycle.Proposal) string { return p.ID }, c.proposalView)
 	for _, p := range l.Items {
 		l.Warnings = append(l.Warnings, p.Warnings...)
@@ -141,7 +147,7 @@ func (c *call) endedProposals(want lifecycle.ProposalStatus) (any, error) {
 	var all []*lifecycle.Proposal
 	visible := c.visibleProposals()
 	c.snap.EndedProposals("", func(p *lifecycle.Proposal) bool {
-		if (want == wire.ProposalsEnded || p.Status == want) && visible(p) {
+		if (want == wire.ProposalsEnded || p.Status == want) && !isInSet(p) && visible(p) {
 			all = append(all, p)
 		}
 		return true
@@ -158,13 +164,14 @@ func (c *call) proposalView(p *lifecycle.Proposal) wire.Proposal {
 	w := wire.Proposal{ID: p.ID, Status: p.Status, Verb: p.Verb, Subject: p.Subject, Key: string(p.Key), Reason: p.Reason, RequestedBy: p.RequestedBy,
 		RequestID: p.RequestID, OpenedAt: wire.Time(p.OpenedAt), ExpiresAt: wire.Time(p.ExpiresAt), Needs: p.Needs, Have: len(p.Approvals),
 		Approvers: authority.Approvers(p), Approvals: []wire.Consent{}, Intent: c.visibleIntent(p), IntentDigest: p.IntentDigest,
-		EndedAt: wire.Time(p.EndedAt), EndedBy: wire.Text(p.EndedBy), Comment: p.Comment, Blocked: c.proposalBlocker(c.snap.View, p),
+		EndedAt: wire.Time(p.EndedAt), EndedBy: wire.Text(p.EndedBy), Comment: p.Comment, Part: p.Part, Set: p.Set,
 		Compromised: state.CompromisedIn(p), Warnings: pendingReportWarnings(c.snap.View, p)}
 	for _, a := range p.Approvals {
 		w.Approvals = append(w.Approvals, wire.Consent{By: a.Principal, Key: a.KeyFingerprint, At: wire.Time(a.At), Index: a.Index, Signature: string(a.Signature)})
 	}
-	if !p.Status.Ended() {
-		w.Have = c.snap.ApprovalCount(p)
+	if !p.Status.Ended() && !isInSet(p) { // the set has these for all its parts
+		w.Have, w.Blocked = c.snap.ApprovalCount(p), c.proposalBlocker(c.snap.View, p)
+		w.WaitingParts, w.LaterChanges = len(c.snap.WaitingParts(p)), p.UnusedLater()
 	}
 	if p.Status == lifecycle.ProposalExecuted {
 		w.Index = p.EndedIndex
@@ -181,6 +188,9 @@ func (c *call) showProposal() (any, error) {
 	w.Position = new(transport.Position(c.snap.Position()))
 	if body, err := authority.PlanOf(p); err == nil && !p.Status.Ended() {
 		w.Effects = proposalEffects(c.snap.View, body)
+	}
+	if p.IsSet() && !p.Status.Ended() {
+		w.Effects = changeSetEffects(c.snap.View, p)
 	}
 	return w, nil
 }

@@ -106,7 +106,7 @@ func posting[In any](name, pattern, summary string, handle func(*call, *In) (any
 		r.level = l
 	}
 	if r.verb.Governed {
-		r.levels, r.query = append(r.levels, authority.Approved), with(r.query, wire.QueryBreak)
+		r.levels, r.query = append(r.levels, authority.Approved), with(r.query, wire.QueryBreak, wire.QueryPart)
 	}
 	return r
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,7 +41,7 @@ func (c *call) showStatus() (any, error) {
 		Leader: wire.Text(nodeName(c.snap.View, s.Leader)), Term: c.Service.Ledger().Leadership().Term, Nodes: []wire.NodeStatus{}, OpenFences: fences,
 		LastSnapshotAt: wire.AsTime(known.LastSnapshotAt), AnsweredBy: c.Node,
 		Position: transport.Position(c.snap.Position()), AsOf: wire.AsTime(c.snap.AsOf), Freshness: transport.FreshnessOf(c.snap),
-		OpenProposals: len(c.snap.Proposals()), SignedChanges: cmp.Or(row.Settings.SignedChanges, lifecycle.SignaturesOptional)}
+		OpenProposals: len(slices.DeleteFunc(c.snap.Proposals(), isInSet)), SignedChanges: cmp.Or(row.Settings.SignedChanges, lifecycle.SignaturesOptional)}
 	if c.caller.TokenID == "" && c.caller.Admission.IDP == "" && c.r.TLS != nil && len(c.r.TLS.PeerCertificates) > 0 {
 		s.Certificate = c.r.TLS.PeerCertificates[0]
 	}

@@ -108,6 +108,10 @@ type AccountBinding struct {
 	ExpiresAt Time     `json:"expires_at"`
 	RequestID string   `json:"request_id"`
 	Position  Position `json:"position"`
+
+	// Approval is set if the binding needs approval. It works once that operation's proposal is executed, and
+	// then expires later by the time that it has waited.
+	Approval *Operation `json:"approval,omitempty"`
 }
 
 // CreateToken asks for a bearer token of a principal.
@@ -128,6 +132,10 @@ type CreatedToken struct {
 	// PrivateKey is the private half of SigningKey, as an OpenSSH private key file. The SDK generates it, and
 	// no node ever has it. Store it beside the token's file, under that file's name followed by ".key".
 	PrivateKey string `json:"-"`
+
+	// Approval is set if the token needs approval. It works once that operation's proposal is executed, and
+	// then expires later by the time that it has waited.
+	Approval *Operation `json:"approval,omitempty"`
 }
 
 // Namespace and first line of a login challenge. A client signs a challenge only in this

@@ -48,6 +48,10 @@ type JoinToken struct {
 	ExpiresAt Time     `json:"expires_at"`
 	RequestID string   `json:"request_id"`
 	Position  Position `json:"position"`
+
+	// Approval is set if the token needs approval. It works once that operation's proposal is executed, and
+	// then expires later by the time that it has waited.
+	Approval *Operation `json:"approval,omitempty"`
 }
 
 // Promote gives roles to a node. A false field changes nothing.

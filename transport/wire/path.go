@@ -38,6 +38,7 @@ const (
 	PathTokens          = "/v1/tokens"
 	PathToken           = "/v1/tokens/{name}"
 	PathRevokeToken     = "/v1/tokens/{name}/revoke"
+	PathProposeBinding  = "/v1/acme-binding-proposals"
 	PathBindAccount     = "/v1/acme-bindings"
 	PathIDPs            = "/v1/idps"
 	PathIDP             = "/v1/idps/{name}"
@@ -177,6 +178,7 @@ const (
 	QuerySince    = "since"       // RFC 3339, at or after
 	QueryUntil    = "until"       // RFC 3339, before
 	QueryNonce    = "nonce"       // for a signed answer; chosen by the caller
+	QueryPart     = "part"        // "true": the proposal is for a change set; in a list, include the parts of sets
 	QueryBreak    = "break_glass" // why a change must not wait for its approvals
 	QueryIssuer   = "issuer"
 	QueryProfile  = "profile"

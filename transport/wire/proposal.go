@@ -46,6 +46,29 @@ type Proposal struct {
 	Compromised []lifecycle.Source `json:"compromised,omitempty"`
 	// Warnings says what each of them can still do, and how to stop that.
 	Warnings []string `json:"warnings,omitempty"`
+
+	// Part is set if the proposal was opened for a change set, and Set has that set's ID once it exists.
+	Part bool   `json:"part,omitempty"`
+	Set  string `json:"set,omitempty"`
+
+	// WaitingParts counts the changes of a change set that the leader has yet to apply. LaterChanges counts
+	// those that its requester must send again after them.
+	WaitingParts int `json:"waiting_parts,omitempty"`
+	LaterChanges int `json:"later_changes,omitempty"`
+}
+
+// CombineProposals opens a change set: one proposal whose approvals count for several changes.
+type CombineProposals struct {
+	Parts   []string      `json:"parts"` // the caller's proposals that were opened with QueryPart, in the order in which to apply them
+	Later   []LaterChange `json:"later,omitempty"`
+	Comment string        `json:"comment,omitempty"`
+}
+
+// LaterChange is a change that the cluster cannot validate before the parts of its set are applied. It is
+// encoded like the plan in SigningInputs. If the caller requests it afterwards, it needs no further approval.
+type LaterChange struct {
+	Kind uint16 `json:"kind"`
+	Plan []byte `json:"plan"`
 }
 
 // Consent is one person's signature over the statement of a proposal.

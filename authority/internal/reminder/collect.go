@@ -83,7 +83,7 @@ func (c *collector) leakedKeys() {
 
 func (c *collector) approvals() {
 	for _, p := range c.View.Proposals() {
-		if p.Status.Ended() || c.Now >= p.ExpiresAt || c.View.ApprovalCount(p) >= p.Needs {
+		if p.Status.Ended() || p.Set != "" || c.Now >= p.ExpiresAt || c.View.ApprovalCount(p) >= p.Needs {
 			continue
 		}
 		c.add(Item{

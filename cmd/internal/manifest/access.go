@@ -208,7 +208,8 @@ func (p *planner) setPrincipal(name string, want Principal) {
 		SSHKeys: want.SSHKeys, Certs: want.Certs, JWTs: want.JWTs, SSOOnly: want.SSOOnly, Replace: exists}
 	c := p.add(action, Principals, name, fields)
 	if record, err := translate.Principal(&request); p.check(c.path(), err) {
-		p.check(c.path(), (&command.AddPrincipal{Principal: record}).Check())
+		c.body = &command.AddPrincipal{Principal: record, Replace: exists}
+		p.check(c.path(), c.body.Check())
 	}
 	if exists {
 		c.before, c.basedOn = have, client.BasedOn(new(p.state.principalReads[name]))

@@ -9,7 +9,6 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -48,6 +47,8 @@ type Change struct {
 	Proposal  string        `json:"proposal,omitempty"`
 	RequestID string        `json:"request_id,omitempty"`
 
+	// Uncombined is set while Proposal is a part that no change set contains.
+	Uncombined bool `json:"-"`
 	// Shared is set for the creation of a shared key, which takes longer.
 	Shared bool `json:"-"`
 	// External is set for the creation of an issuer that cannot sign until it has a certificate.
@@ -76,6 +77,8 @@ type Change struct {
 	preview func(context.Context, *client.Client, ...client.Option) (*wire.Operation, error)
 	// intent identifies the proposal of a request that has no comment field.
 	intent command.Body
+	// body is the command that the request results in, if intent is nil and the change can depend on another.
+	body command.Body
 }
 
 // A FieldChange is the old and new value of one field.
@@ -209,38 +212,34 @@ func (c *Change) proposedBy(p *wire.Proposal) bool {
 	if c.intent == nil {
 		return strings.HasSuffix(p.Reason, c.marker())
 	}
-	chosenByLeader := func(line string) bool {
-		return strings.HasPrefix(line, "holder: ") || strings.HasPrefix(line, "confirm-by: ")
+	lines := command.RequestedLines(c.intent)
+	return len(lines) > 0 && slices.Equal(lines, command.WithoutPlannedLines(p.Intent))
+}
+
+// CanNeedApproval reports whether the route of the change can open a proposal.
+func (c *Change) CanNeedApproval() bool { return c.Table != IDPs || c.Action != Delete }
+
+// AsLater returns a blocked change in the form in which a change set contains it. ok is false if no rule
+// can apply to it.
+func (c *Change) AsLater() (later wire.LaterChange, ok bool) {
+	body := c.command()
+	if _, _, _, ok := command.IntentOf(body); !ok {
+		return later, false
 	}
-	_, _, lines, ok := command.IntentOf(c.intent)
-	return ok && slices.Equal(lines, slices.DeleteFunc(slices.Clone(p.Intent), chosenByLeader))
+	plan := command.PlanOf(body)
+	return wire.LaterChange{Kind: uint16(plan.Kind), Plan: plan.Body}, true
+}
+
+// command returns the command that the change results in, or nil if the plan does not know it.
+func (c *Change) command() command.Body {
+	if c.intent != nil {
+		return c.intent
+	}
+	return c.body
 }
 
 // Await marks the change as waiting for a proposal.
 func (c *Change) Await(proposal string, have, needs int) {
 	c.Status, c.Proposal = Pending, proposal
 	c.Detail = fmt.Sprintf("proposal %s has %d of %d approvals", proposal, have, needs)
-}
-
-// ReuseProposals marks the changes for which the caller has an unexpired proposal as pending,
-// unless the cluster refuses to apply it.
-func (p *Plan) ReuseProposals(s *State, now lifecycle.Instant) {
-	for _, proposal := range s.proposals {
-		if proposal.ExpiresAt.Instant() <= now {
-			continue
-		}
-		if i := slices.IndexFunc(p.Changes, func(c *Change) bool { return c.Status == Planned && c.proposedBy(&proposal) }); i >= 0 {
-			if proposal.Blocked != nil {
-				p.Warnf("%s; to cancel it, run chancery proposal withdraw %s", proposal.Blocked.Message, proposal.ID)
-				continue
-			}
-			p.Changes[i].Await(proposal.ID, proposal.Have, proposal.Needs)
-			p.Changes[i].RequestID = proposal.RequestID
-			continue
-		}
-		_, marker, _ := strings.Cut(proposal.Reason, markerPrefix)
-		if object, _, _ := strings.Cut(marker, " "); p.file.lists(object) {
-			p.Warnf("proposal %s from an earlier run no longer matches the file; to cancel it, run chancery proposal withdraw %[1]s", proposal.ID)
-		}
-	}
 }

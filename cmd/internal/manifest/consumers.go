@@ -231,7 +231,8 @@ func (p *planner) planLogin(name string, keys []string, want Login, registration
 	c.needs(registration)
 	request, basedOn := consumerrule.Request(name, keys, want.JWTs, p.state.principalReads[name])
 	if record, err := translate.Principal(&request); p.check(c.path(), err) {
-		p.check(c.path(), (&command.AddPrincipal{Principal: record}).Check())
+		c.body = &command.AddPrincipal{Principal: record, Replace: true}
+		p.check(c.path(), c.body.Check())
 	}
 	c.before, c.basedOn = have, basedOn
 	c.narrows = len(without(want.JWTs, have.JWTs)) == 0

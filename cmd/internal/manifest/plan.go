@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/sshsig"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // A Plan lists the changes that make a cluster match a file, in the order in which to apply them.
@@ -17,6 +18,10 @@ type Plan struct {
 	// Starting lists the keys and issuers in the file that exist but cannot sign yet, for example
 	// because an earlier run was interrupted.
 	Starting []string `json:"-"`
+	// CanCombine is set if one proposal can contain several changes.
+	CanCombine bool `json:"-"`
+	// ApprovedSets lists the caller's change sets of which only the later changes remain.
+	ApprovedSets []wire.Proposal `json:"-"`
 
 	file *File
 }
@@ -67,7 +72,7 @@ type planner struct {
 func NewPlan(f *File, s *State, opts Options) (*Plan, error) {
 	p := &planner{
 		problems: problems{file: f}, Options: opts, state: s,
-		plan:     &Plan{Changes: []*Change{}, Warnings: []string{}, file: f},
+		plan:     &Plan{Changes: []*Change{}, Warnings: []string{}, CanCombine: s.HasChangeSets, file: f},
 		settings: s.settings, idps: maps.Clone(s.idps), profiles: map[string]lifecycle.ProfileTerms{},
 		principals: maps.Clone(s.principals), issuers: maps.Clone(s.issuers),
 		idpChanges: map[string]*Change{}, profileChanges: map[string]*Change{},

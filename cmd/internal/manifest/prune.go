@@ -5,6 +5,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -26,6 +27,7 @@ func (p *planner) prune() {
 		}
 		c := p.add(Delete, Profiles, name, nil)
 		c.before, c.reload, c.basedOn = stored.Terms, reloadProfile(name), client.BasedOn(&stored)
+		c.body = &command.DropProfile{Name: name}
 		c.send = func(ctx context.Context, conn *client.Client, comment string, opts ...client.Option) (*wire.Operation, error) {
 			return conn.DropProfile(ctx, name, wire.DropProfile{Comment: comment}, opts...)
 		}

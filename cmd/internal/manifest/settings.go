@@ -105,6 +105,7 @@ func settingsChange(have, want lifecycle.Settings) *Change {
 	}
 	c := newChange(Update, Settings, "", fields)
 	c.before, c.basedOn = have, client.BasedOn(&wire.Cluster{Settings: have})
+	c.body = &command.SetSettings{Settings: want}
 	c.reload = func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
 		cluster, err := conn.Cluster(ctx, opts...)
 		if err != nil {

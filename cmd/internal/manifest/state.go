@@ -11,6 +11,7 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/consumerrule"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -19,6 +20,9 @@ import (
 // State is the configuration of a cluster, as far as the caller can read it.
 type State struct {
 	Caller Caller
+
+	// HasChangeSets is set if the cluster has approval rules, and can combine proposals.
+	HasChangeSets bool
 
 	settings   lifecycle.Settings
 	idps       map[string]IDP
@@ -78,6 +82,7 @@ func ReadState(ctx context.Context, c *client.Client, wanted func(name string) b
 		return nil, err
 	}
 	s := newState(cluster.Settings, *me)
+	s.HasChangeSets = len(cluster.Settings.Approvals) > 0 && cluster.Format >= command.Format10
 	for _, read := range []func(context.Context, *client.Client) error{s.readConsumers, s.readAccess, s.readPKI, s.readProposals} {
 		if err := read(ctx, c); err != nil {
 			return nil, err
@@ -229,7 +234,12 @@ func (s *State) readProposals(ctx context.Context, c *client.Client) error {
 	if len(s.settings.Approvals) == 0 || !s.hasRole(lifecycle.Admin, lifecycle.Operator) {
 		return nil
 	}
-	proposals, err := listAll(ctx, c.Proposals)
+	proposals, err := listAll(ctx, func(ctx context.Context, opts ...client.Option) (wire.List[wire.Proposal], error) {
+		if s.HasChangeSets {
+			opts = append(opts, client.AsPart())
+		}
+		return c.Proposals(ctx, opts...)
+	})
 	s.proposals = slices.DeleteFunc(proposals, func(p wire.Proposal) bool {
 		return p.Status.Ended() || p.RequestedBy != s.Caller.Principal
 	})

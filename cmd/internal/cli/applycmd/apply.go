@@ -24,9 +24,9 @@ func NewCmdApply() *cmdutil.Command {
 			validates the whole file before it changes anything. It never revokes or destroys a key,
 			and never retires a consumer.
 
-			If a change needs approval, the command applies every change that does not depend on it,
-			and exits with code 6. Run the command again after the approval, or after an
-			interruption, to apply the remaining changes.`,
+			If changes need approval, the command opens one proposal for all of them, applies the
+			changes that do not depend on them, and exits with code 6. Run the command again after
+			the approval, or after an interruption, to apply the remaining changes.`,
 		Examples: []string{
 			"chancery apply --file pki.toml --plan",
 			"chancery apply -f pki.toml",

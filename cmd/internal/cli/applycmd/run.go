@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/client"
@@ -21,6 +22,8 @@ const rerunHint = "run the same command again to continue"
 type run struct {
 	s    *cmdutil.Session
 	plan *manifest.Plan
+
+	mayWait int // changes that need approval, or of which that is not known yet
 }
 
 // restartTimeout gives each change the whole default timeout. An explicit --timeout limits the run.
@@ -55,6 +58,9 @@ func (r *run) dryRun() error {
 		if err != nil {
 			return fmt.Errorf("%s: %w; nothing was changed", r.plan.Locate(c), err)
 		}
+		if c.Blocker() != nil || c.Status == manifest.Pending || (op != nil && op.NeedsApproval) {
+			r.mayWait++
+		}
 		if op == nil && r.s.Bool("plan") {
 			r.preview(c)
 		}
@@ -85,6 +91,9 @@ func (r *run) addWarnings(c *manifest.Change, op *wire.Operation) {
 
 func (r *run) apply() error {
 	err := r.applyChanges()
+	if err == nil {
+		err = errors.Join(r.combineProposals(), r.closeUsedSets())
+	}
 	if printErr := r.printResult(); err == nil {
 		return cmp.Or(printErr, r.unfinished())
 	}
@@ -149,7 +158,11 @@ func (r *run) applyChange(c *manifest.Change) error {
 	} else if c.Unfenced {
 		level = wire.Committed
 	}
-	op, err := c.Send(s.Ctx, s.Conn, s.String("comment"), r.options(c, level)...)
+	opts, asPart := r.options(c, level), r.sendsParts() && c.CanNeedApproval()
+	if asPart {
+		opts = append(opts, client.AsPart())
+	}
+	op, err := c.Send(s.Ctx, s.Conn, s.String("comment"), opts...)
 	if err == nil {
 		r.addWarnings(c, op)
 	}
@@ -166,6 +179,10 @@ func (r *run) applyChange(c *manifest.Change) error {
 	c.RequestID = op.RequestID
 	if op.Status == wire.PendingApproval {
 		c.Await(op.Proposal, op.Standing(), op.Needs)
+		c.Uncombined = asPart
+		if asPart {
+			c.Detail = "" // combineProposals replaces the proposal
+		}
 		return nil
 	}
 	if op.Error == nil && op.Has(wire.Committed) {
@@ -181,7 +198,7 @@ func (r *run) applyChange(c *manifest.Change) error {
 func (r *run) unfinished() error {
 	var proposals, skipped []string
 	for _, c := range r.plan.Changes {
-		if c.Status == manifest.Pending {
+		if c.Status == manifest.Pending && !slices.Contains(proposals, c.Proposal) {
 			proposals = append(proposals, c.Proposal)
 		}
 		if c.Status == manifest.Skipped {

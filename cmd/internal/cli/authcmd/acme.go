@@ -90,6 +90,8 @@ func newCmdACMEBind() *cmdutil.Command {
 			cmdutil.Int("uses", "let the binding register up to `N` accounts", 1),
 			cmdutil.OutputFile("out", "write ACME_EAB_KID and ACME_EAB_HMAC_KEY to a new `FILE` with mode 0600").
 				DefaultText("stdout"),
+			operation.ApprovalWaitFlag(),
+			operation.BreakGlassFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
@@ -135,6 +137,7 @@ func bindAccount(s *cmdutil.Session) error {
 		undo:     "create another binding",
 		receipt:  note,
 		summary:  summary,
+		approval: b.Approval,
 	}.write(s, file)
 }
 

@@ -260,6 +260,9 @@ func (c *principalChange) run() error {
 	if c.names != nil && c.principal.Take {
 		return c.names.checkRemoved()
 	}
+	if token != nil {
+		return operation.AwaitSecret(c.s, token.Approval)
+	}
 	return nil
 }
 

@@ -128,6 +128,7 @@ func proposalView(p *wire.Proposal) output.View {
 	v.AddField("asked by", fmt.Sprintf("%s at %s", p.RequestedBy, output.Time(p.OpenedAt)))
 	v.AddField("reason", p.Reason)
 	v.AddField("request", p.RequestID)
+	v.AddField("part of", p.Set)
 	for _, s := range p.Compromised {
 		v.AddField("compromised", string(s))
 	}
@@ -205,6 +206,9 @@ func approveProposal(s *cmdutil.Session) error {
 	if wire.CodeOf(err) == wire.ApprovalInvalid {
 		return explainApproval(s, c, signature, err)
 	}
+	if err == nil && !op.Plan {
+		err = awaitParts(s, c, op)
+	}
 	return operation.FinishWith(s, func(op *wire.Operation) error {
 		v := operation.Result(s, op)
 		if v.Summary.Status == output.Done && op.Needs > 0 {
@@ -244,6 +248,10 @@ func approvalSignature(s *cmdutil.Session, c *client.Client) (string, error) {
 		return "", wire.Errorf(wire.IntentMismatch, "proposal %s is not the change with the digest in --intent, so nothing was signed", s.Arg(0)).
 			WithHint("review it again: chancery proposal show %s --statement", s.Arg(0))
 	}
+	omitted, err := omittedLines(s, c, statement)
+	if err != nil {
+		return "", err
+	}
 	key, err := approvalKey(s, c)
 	if err != nil {
 		return "", err
@@ -253,7 +261,7 @@ func approvalSignature(s *cmdutil.Session, c *client.Client) (string, error) {
 	if s.Bool("plan") {
 		namespace, action = wire.PreviewNamespace, "would sign"
 	}
-	s.Notef("%s with %s:\n%s", action, ssh.FingerprintSHA256(key.PublicKey()), statement)
+	s.Notef("%s%s with %s:\n%s", omitted, action, ssh.FingerprintSHA256(key.PublicKey()), statement)
 	signature, err := signWith(key)(namespace, statement)
 	if err != nil {
 		return "", fmt.Errorf("sign the statement: %w", err)

@@ -2,7 +2,9 @@ package authcmd
 
 import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // A newSecret is a secret that the cluster shows only once.
@@ -13,10 +15,20 @@ type newSecret struct {
 	undo     string  // the command that makes the secret useless
 	receipt  string
 	summary  *output.Summary
+	approval *wire.Operation // nil if the secret works at once
 }
 
-// write puts the secret in file, or prints it if file is nil.
+// write puts the secret in file, or prints it if file is nil. It returns an error if the secret still
+// waits for approval.
 func (n newSecret) write(s *cmdutil.Session, file *cmdutil.SecretFile) error {
+	operation.NoteSecretApproval(n.summary, n.approval)
+	if err := n.show(s, file); err != nil {
+		return err
+	}
+	return operation.AwaitSecret(s, n.approval)
+}
+
+func (n newSecret) show(s *cmdutil.Session, file *cmdutil.SecretFile) error {
 	if file != nil {
 		if err := file.Write(n.text, n.undo); err != nil {
 			return err

@@ -98,7 +98,7 @@ func runTokenRevoke(s *cmdutil.Session) error {
 func makeToken(ctx context.Context, s *cmdutil.Session, c *client.Client, req wire.CreateToken, opts ...client.Option) (*wire.CreatedToken, error) {
 	for {
 		t, err := c.CreateToken(ctx, req, append(s.ChangeOptions(), opts...)...)
-		if err != nil || t.Secret != "" || s.RequestID() != "" {
+		if err != nil || t.Secret != "" || t.Approval != nil || s.RequestID() != "" {
 			return t, err
 		}
 		if _, err := c.RevokeToken(ctx, t.ID); err != nil {
@@ -113,7 +113,7 @@ func newCmdTokenCreate() *cmdutil.Command {
 		Args:    "PRINCIPAL",
 		Summary: "create an API token",
 		Description: `
-			The secret is shown only once.
+			The secret is shown only once. If the token needs approval, it works once it is approved.
 
 			The token of an admin or operator comes with a key that signs its changes, unless the
 			principal has an SSH key. --context-out includes that key, and --out writes it to FILE.key,
@@ -125,6 +125,8 @@ func newCmdTokenCreate() *cmdutil.Command {
 			cmdutil.Text("label", "describe the API token with `TEXT`").AllowEmpty(),
 			cmdutil.OutputFile("out", "write the secret to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.ContextOutFlag(),
+			operation.ApprovalWaitFlag(),
+			operation.BreakGlassFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
@@ -175,6 +177,7 @@ func createToken(s *cmdutil.Session) error {
 		undo:     "chancery token revoke " + t.ID + ", then create another",
 		receipt:  receipt,
 		summary:  summary,
+		approval: t.Approval,
 	}.write(s, file)
 }
 
@@ -187,6 +190,10 @@ func tokenReceipt(t *wire.CreatedToken) string {
 }
 
 func secretLostError(t *wire.CreatedToken) error {
+	if op := t.Approval; op != nil && op.Status == wire.PendingApproval {
+		return wire.Errorf(wire.RequestIDReused, "this request already proposed API token %s, whose secret cannot be shown again", t.ID).
+			WithHint("chancery proposal withdraw %s, then create another", op.Proposal)
+	}
 	return wire.Errorf(wire.RequestIDReused, "this request already created API token %s, whose secret cannot be shown again", t.ID).
 		WithHint("chancery token revoke %s, then create another", t.ID)
 }

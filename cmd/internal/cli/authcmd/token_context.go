@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -28,13 +29,13 @@ func createTokenInContextFile(s *cmdutil.Session, req wire.CreateToken) error {
 		return err
 	}
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
-		return s.Print(output.View{Value: t})
+		return errors.Join(s.Print(output.View{Value: t}), operation.AwaitSecret(s, t.Approval))
 	}
 	s.Receiptf("%s; the context is in %s", tokenReceipt(t), s.String("context-out"))
 	summary := s.Summary(t.Principal)
 	addContextFile(s, summary, t)
 	s.Announce(summary)
-	return nil
+	return operation.AwaitSecret(s, t.Approval)
 }
 
 // writeContextToken creates a token and completes the file with it. The result has no secret. If it
@@ -77,4 +78,5 @@ func withGracePeriod(parent context.Context, grace time.Duration) (context.Conte
 func addContextFile(s *cmdutil.Session, summary *output.Summary, t *wire.CreatedToken) {
 	summary.AddField("Context file", s.String("context-out"))
 	addToken(summary, t)
+	operation.NoteSecretApproval(summary, t.Approval)
 }

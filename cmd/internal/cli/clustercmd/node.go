@@ -347,6 +347,8 @@ func newCmdNodeToken() *cmdutil.Command {
 			cmdutil.Bool("voter", "promote the new node to voter once it has caught up"),
 			cmdutil.Bool("signer", "allow the new node to hold keys and sign"),
 			cmdutil.Bool("spare", "add a standby node, which replaces any voter that is unreachable for 15 minutes; with signed_changes=required, an admin must promote it"),
+			operation.ApprovalWaitFlag(),
+			operation.BreakGlassFlag(),
 		},
 		Mutates:  true,
 		Sentence: "Created a join token {name}",
@@ -390,7 +392,15 @@ func nodeToken(s *cmdutil.Session) error {
 		sum.AddField("Token file", s.String("out"))
 	}
 	sum.AddField("Token ID", t.ID)
+	operation.NoteSecretApproval(sum, t.Approval)
 	s.Announce(sum)
+	if err := printJoinToken(s, t); err != nil {
+		return err
+	}
+	return operation.AwaitSecret(s, t.Approval)
+}
+
+func printJoinToken(s *cmdutil.Session, t *wire.JoinToken) error {
 	switch {
 	case s.Format == output.FormatJSON || s.Format == output.FormatYAML:
 		return s.Print(output.View{Value: t})
@@ -437,6 +447,8 @@ func newCmdNodePromote() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("voter", "allow the node to vote in Raft"),
 			cmdutil.Bool("signer", "allow the node to hold keys and sign"),
+			operation.ApprovalWaitFlag(),
+			operation.BreakGlassFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,

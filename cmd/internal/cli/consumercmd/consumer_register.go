@@ -2,6 +2,7 @@ package consumercmd
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -170,7 +171,7 @@ func registered(s *cmdutil.Session, r *wire.RegisterConsumer, reg *wire.Consumer
 		}, &reg.Operation, nil, "")
 	}
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
-		return s.Print(output.View{Value: reg})
+		return errors.Join(s.Print(output.View{Value: reg}), operation.AwaitSecret(s, &reg.Operation))
 	}
 	summary := operation.Result(s, &reg.Operation).Summary
 	addEnrolment(r, summary, reg, "")
@@ -179,7 +180,7 @@ func registered(s *cmdutil.Session, r *wire.RegisterConsumer, reg *wire.Consumer
 		s.Warn(reg.Warnings)
 	}
 	s.Receiptf("use this enrolment token once, before %s, on the verifier's machine: chancery consumer enrol %s%s", output.Time(reg.EnrolmentExpiresAt), s.Arg(0), enrolOutput(r))
-	return s.WriteFile("-", []byte(reg.EnrolmentToken+"\n"), 0)
+	return errors.Join(s.WriteFile("-", []byte(reg.EnrolmentToken+"\n"), 0), operation.AwaitSecret(s, &reg.Operation))
 }
 
 // addEnrolment explains how to use the enrolment token. file is empty if the token was printed.
