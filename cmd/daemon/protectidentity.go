@@ -22,6 +22,9 @@ func (c *Config) identityUnavailable(cause error) error {
 	if errors.Is(cause, hsm.ErrLocked) {
 		return cause // it already specifies the fix
 	}
+	if !founded(c.DataDir) {
+		return &identityError{cause, "A new node needs its key store to encrypt its identity, so fix that and retry. To do without encryption, set protect_identity = false under [keystore]"}
+	}
 	restore := "Connect the node's PKCS#11 token"
 	switch c.KeyStore.Driver {
 	case hsm.DriverSoft:

@@ -309,7 +309,7 @@ func errorsPage() string {
 	writeParagraph(&b, "`chancery server` has additional exit codes. Its last log line gives the cause and the next "+
 		"step.")
 	markdownTable(&b, []string{"Exit code", "Cause", "Restarted by systemd"}, [][]string{
-		{fmt.Sprint(fsm.ExitStorage), "The disk failed or stopped responding. With `keystore.protect_identity`, the key store may lack the identity key.", "yes"},
+		{fmt.Sprint(fsm.ExitStorage), "The disk failed or stopped responding, or the key store lacks the key that decrypts the node's identity.", "yes"},
 		{fmt.Sprint(cmdutil.ExitLocked), "The HSM rejected the PIN. Correct the PIN before you restart the node, because repeated failures can lock the HSM.", "no"},
 		{fmt.Sprint(fsm.ExitUntrusted), "The node's data differs from that of the other nodes, the node cannot restore the leader's snapshots, it cannot write a new rollback guard, or it was removed from the cluster.", "no"}})
 	writeParagraph(&b, "## Error codes")
