@@ -346,7 +346,7 @@ func newCmdNodeToken() *cmdutil.Command {
 				Complete(cmdutil.NodeNames),
 			cmdutil.Bool("voter", "promote the new node to voter once it has caught up"),
 			cmdutil.Bool("signer", "allow the new node to hold keys and sign"),
-			cmdutil.Bool("spare", "add a standby node, which replaces any voter that is unreachable for 15 minutes; with signed_changes=required, an admin must promote it"),
+			cmdutil.Bool("spare", "add a standby node, which replaces any voter that is unreachable for 15 minutes"),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
