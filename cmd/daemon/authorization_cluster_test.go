@@ -138,6 +138,11 @@ func newAuthzCluster(t *testing.T) *authzCluster {
 	f.admin = must(client.New(client.Config{Addrs: []string{config.Advertise.API}, CAFile: filepath.Join(dir, "ca.pem"),
 		Certificate: &f.adminCert, Timeout: authzTimeout, AttemptTimeout: authzTimeout}))(t)
 	pollUntil(t, "n1 can sign", func() bool { return f.n1.readyFor("sign") == nil })
+
+	// The fixtures call the service and the routes without signatures, and then require them again.
+	current := must(f.admin.Cluster(t.Context()))(t)
+	current.Settings.SignedChanges = lifecycle.SignaturesOptional
+	must(f.admin.SetCluster(t.Context(), wire.SetCluster{Settings: current.Settings}, client.IfMatch(current.Revision)))(t)
 	return f
 }
 

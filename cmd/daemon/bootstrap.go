@@ -219,9 +219,9 @@ func (b *bootstrapper) create(ctx context.Context, secret bootstrap.Secret, admi
 		return err
 	}
 	clusterID := newClusterID()
-	var invitations []command.Body
+	var invitations []command.AddJoinToken
 	for _, peer := range b.peers[1:] {
-		invitations = append(invitations, &command.AddJoinToken{
+		invitations = append(invitations, command.AddJoinToken{
 			ID:        bootstrap.JoinTokenID(clusterID, peer),
 			PublicKey: compose.JoinPublicKey(compose.JoinSeed(secret.JoinSecret(clusterID, peer))),
 			ExpiresAt: lifecycle.Instant(time.Now().UnixMilli()).Add(invitationTTL),
@@ -233,9 +233,10 @@ func (b *bootstrapper) create(ctx context.Context, secret bootstrap.Secret, admi
 		return fmt.Errorf("create the cluster: %w", err)
 	}
 	genesis := newGenesis(b.config, p, clusterID, b.version, admin)
+	genesis.JoinTokens = invitations
 	err = addKit(genesis, public)
 	if err == nil {
-		err = commitGenesis(ctx, b.config, p, b.log, genesis, invitations...)
+		err = commitGenesis(ctx, b.config, p, b.log, genesis)
 	}
 	if err == nil {
 		err = p.finishInit(b.config, clusterID)

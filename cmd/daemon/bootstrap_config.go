@@ -13,6 +13,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -100,6 +101,8 @@ func (c Cluster) readAdminCert(now time.Time) (*x509.Certificate, error) {
 		return nil, fmt.Errorf("cluster.admin_cert: %s also contains a private key, which must not be on a node: keep only the certificate", c.AdminCert)
 	case now.After(cert.NotAfter):
 		return nil, fmt.Errorf("cluster.admin_cert: %s expired at %s, so nobody could administer the cluster: create a new certificate", c.AdminCert, cert.NotAfter.UTC().Format(time.RFC3339))
+	case !sshsign.Supports(cert.PublicKey):
+		return nil, fmt.Errorf("cluster.admin_cert: the key of %s cannot sign changes, so nobody could administer the cluster: create a certificate with a P-256 or Ed25519 key", c.AdminCert)
 	}
 	return cert, nil
 }

@@ -97,7 +97,9 @@ func newClusterID() string {
 }
 
 func newGenesis(c Config, p *nodeFiles, clusterID, version string, admin *x509.Certificate) *command.Init {
-	return &command.Init{ClusterID: clusterID, Name: c.Cluster.Name, Node: p.record(c, version), Settings: lifecycle.DefaultSettings(), Format: command.MaxFormat,
+	settings := lifecycle.DefaultSettings()
+	settings.SignedChanges = lifecycle.SignaturesRequired
+	return &command.Init{ClusterID: clusterID, Name: c.Cluster.Name, Node: p.record(c, version), Settings: settings, Format: command.MaxFormat,
 		Admin: command.PrincipalRecord{Name: AdminName, Kind: lifecycle.Person, Certs: []string{identity.SPKIHashOf(admin)},
 			Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}, {Role: lifecycle.Operator, Keys: "*"}, {Role: lifecycle.Signer, Keys: "*"}, {Role: lifecycle.Auditor, Keys: "*"}}}}
 }
@@ -124,8 +126,8 @@ func newAdmin(ca *identity.Authority, now time.Time) (*x509.Certificate, *ecdsa.
 	return cert, key, err
 }
 
-// commitGenesis starts a Raft cluster with this one server and commits the first entries.
-func commitGenesis(ctx context.Context, c Config, p *nodeFiles, log *slog.Logger, genesis *command.Init, more ...command.Body) (err error) {
+// commitGenesis starts a Raft cluster with this one server and commits the first entry.
+func commitGenesis(ctx context.Context, c Config, p *nodeFiles, log *slog.Logger, genesis *command.Init) (err error) {
 	node, err := cluster.Start(cluster.Config{ID: p.key.NodeID(), Dir: p.dir, Address: c.Advertise.Node, SyncBolt: !c.WriteAhead, Logger: log, Elapsed: elapsed,
 		Streams: cluster.Streams{Listener: newClosedListener(), Identify: func(net.Conn) lifecycle.NodeID { return "" },
 			Dial: func(string, lifecycle.NodeID, time.Duration) (net.Conn, error) {
@@ -145,16 +147,11 @@ func commitGenesis(ctx context.Context, c Config, p *nodeFiles, log *slog.Logger
 			return ctx.Err()
 		}
 	}
-	for _, body := range append([]command.Body{genesis}, more...) {
-		o, err := node.Propose(ctx, &command.Command{Body: body, Header: command.Header{At: lifecycle.Instant(time.Now().UnixMilli()), Actor: "init", Node: p.key.NodeID()}})
-		if err != nil {
-			return err
-		}
-		if !o.OK() {
-			return o.Err()
-		}
+	o, err := node.Propose(ctx, &command.Command{Body: genesis, Header: command.Header{At: lifecycle.Instant(time.Now().UnixMilli()), Actor: "init", Node: p.key.NodeID()}})
+	if err != nil {
+		return err
 	}
-	return nil
+	return o.Err()
 }
 
 // elapsed reads the clock for leases.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/fsm/sshsig"
 	"golang.org/x/crypto/ssh"
 )
 
@@ -54,4 +55,14 @@ func armor(blob []byte) []byte {
 		out = append(append(out, line...), '\n')
 	}
 	return append(out, "-----END SSH SIGNATURE-----\n"...)
+}
+
+// Supports reports whether nodes can verify the signatures of this type of key.
+func Supports(public crypto.PublicKey) bool {
+	key, err := ssh.NewPublicKey(public)
+	if err != nil {
+		return false
+	}
+	_, err = sshsig.ParseKey(key.Marshal())
+	return err == nil
 }

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/crypto/ssh"
-
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -20,7 +18,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/principalnames"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
-	"github.com/chancery-project/chancery/fsm/sshsig"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -381,8 +379,8 @@ func namePrincipal(s *cmdutil.Session, p *wire.AddPrincipal) error {
 		if err != nil {
 			return err
 		}
-		if cert != nil && !canSignChanges(cert) && !p.Take && len(p.SSHKeys) == 0 && slices.Contains(p.Roles, clusterAdmin) {
-			s.Notef("warning: the key of %s is neither P-256 nor Ed25519, so it cannot sign changes. If signed_changes is required, also run: chancery principal grant %s --ssh-key FILE", f, p.Name)
+		if cert != nil && !sshsign.Supports(cert.PublicKey) && !p.Take && len(p.SSHKeys) == 0 && slices.Contains(p.Roles, clusterAdmin) {
+			s.Notef("warning: the key of %s is neither P-256 nor Ed25519, so it cannot sign changes. Also run: chancery principal grant %s --ssh-key FILE", f, p.Name)
 		}
 		p.Certs = append(p.Certs, hash)
 	}
@@ -434,15 +432,6 @@ func readCertOf(s *cmdutil.Session, word string) (hash string, cert *x509.Certif
 }
 
 var clusterAdmin = lifecycle.Grant{Role: lifecycle.Admin, Keys: "*"}.String()
-
-// canSignChanges has to be checked here, because the cluster receives only the hash of the key.
-func canSignChanges(cert *x509.Certificate) bool {
-	key, err := ssh.NewPublicKey(cert.PublicKey)
-	if err == nil {
-		_, err = sshsig.ParseKey(key.Marshal())
-	}
-	return err == nil
-}
 
 func ssoOnlyFlag() cmdutil.Flag {
 	return cmdutil.Bool("sso-only", "allow login only with single sign-on; this revokes the principal's API tokens, ACME accounts and client certificates")
