@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -26,17 +27,33 @@ func (p *problems) recoveryUnconfirmed() {
 		"the cluster was recovered at %s, and %s until an admin confirms that no revocation after entry %d was lost", r.Began.At, what, r.Base)
 }
 
-// backupsOff reports escrow copies that would be lost together with the nodes, or else backup
-// directories that stay empty. A cluster with neither may well be a test, so it gets no warning.
+// backupsOff reports a cluster without backups.
 func (p *problems) backupsOff() {
-	const hint = "enable backups: docs/operations/backups.md"
-	failing := func(h NodeHealth) bool { return h.BackupTrouble != "" }
-	switch {
-	case p.View.Cluster().Settings.Backup != nil:
-	case p.Keys.escrowed > 0:
-		p.add(warning, codeBackupsOff, "", hint, "backups are not enabled: if all nodes are lost, the escrow copies of shared keys are lost with them")
-	case slices.ContainsFunc(slices.Collect(maps.Values(p.Known.Nodes)), failing):
-		p.add(warning, codeBackupsOff, "", hint, "backups are not enabled: nodes have a backup directory, but the setting backup has no recipients")
+	c := p.View.Cluster()
+	if c.Settings.Backup != nil {
+		return
+	}
+	hint := createKitHint
+	if c.Kit != nil {
+		hint = recordKitHint
+	}
+	p.add(warning, codeBackupsOff, "", hint, "backups are not enabled: if all nodes are lost, the cluster's keys and records are lost with them")
+}
+
+// Commands that give a cluster its kit.
+const (
+	createKitHint = "on your workstation: chancery cluster set-kit; if you already have a kit, add --kit kit.pub"
+	recordKitHint = "chancery cluster set-kit --kit kit.pub, with the public file of the cluster's kit"
+)
+
+// kitMissing reports a cluster that cannot escrow new keys to a kit.
+func (p *problems) kitMissing() {
+	switch c := p.View.Cluster(); {
+	case c.Kit == nil && c.Settings.Backup == nil: // backupsOff has the same remedy
+	case c.Kit == nil:
+		p.add(warning, codeKitUnknown, "", createKitHint, "the cluster has no kit, so new keys are not escrowed, and a restore would not bring them back")
+	case c.EscrowKey() == nil && c.Format >= command.Format10:
+		p.add(warning, codeKitUnknown, "", recordKitHint, "the cluster has only the hash of its kit's escrow key, so new keys are not escrowed, and a restore would not bring them back")
 	}
 }
 

@@ -24,7 +24,6 @@ type KeyScan struct {
 	unusable                      unusableKeys
 	ceremony                      Ceremony
 	placements                    placements
-	escrowed                      int // keys with an escrow copy that could restore a version
 }
 
 // ScanKeys visits every key.
@@ -44,9 +43,6 @@ func (c Cluster) ScanKeys() KeyScan {
 		c.addToCeremony(&scan.ceremony, k)
 		scan.unusable.collect(c, nodes, k)
 		scan.placements.add(k.ID, string(k.ID), c.Signers(k.ID, k.Active))
-		if slices.ContainsFunc(c.View.Versions(k.ID), func(v *lifecycle.Version) bool { return state.AcceptsHolders(k, v) && v.Shared.Escrow != nil }) {
-			scan.escrowed++
-		}
 		late := Overdue(c.View, k, c.Now)
 		if late {
 			scan.Overdue++

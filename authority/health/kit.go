@@ -24,7 +24,7 @@ func (p *problems) kitAccess() {
 		return
 	}
 	// The hint omits the recorded keys. They come from a ceremony's response, and must not become a grant.
-	const hint = "chancery apply -f pki.toml, with the file from cluster bootstrap --kit; to move to a new kit: " + replaceKitGuide
+	const hint = recordKitHint + "; to move to a new kit: " + replaceKitGuide
 	if !slices.Contains(p.View.RestoreKeys(), c.Kit.RecoveryKeySHA256) {
 		p.add(warning, codeKitCannotRestore, "", hint, "the kit cannot authorize a restore: no admin of all keys has its recovery key")
 	}
@@ -92,14 +92,6 @@ func (c Cluster) escrowHint(ver *lifecycle.Version, kit *lifecycle.Kit) string {
 		return "finish its rotation: chancery rotation show " + string(k.ID)
 	}
 	return fmt.Sprintf("when nothing depends on it: chancery key revoke %s --version %d --reason superseded --distrust", k.ID, ver.Number)
-}
-
-// kitUnknown reports a cluster that seems to have a kit, but no record of it.
-func (p *problems) kitUnknown() {
-	if p.View.Cluster().Kit == nil && (p.View.Principal("recovery") != nil || slices.ContainsFunc(p.Keys.ceremony.CAs, signedByAKit)) {
-		p.add(warning, codeKitUnknown, "", "the next ceremony records it; until then, check a backup offline: chancery ceremony check --kit kit BACKUP",
-			"the cluster has no record of its kit, so it cannot tell whether the kit could restore it")
-	}
 }
 
 // retiredRoots reports the revoked CAs that their root will never list on its CRL.

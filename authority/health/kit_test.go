@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"crypto"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/x509"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -17,8 +19,18 @@ import (
 func init() {
 	ruleCases = append(ruleCases,
 		ruleCase{"kit_cannot_restore", warns(cluster, "", "no admin of all keys has its recovery key"), recordKit},
-		ruleCase{"kit_unknown", warns(cluster, "", "the next ceremony records it"), certifyByKit},
-		ruleCase{"kit_unknown", nil, externalIssuer([]byte("escrow"))},
+		ruleCase{"backups_off", warns(cluster, "", "on your workstation: chancery cluster set-kit"), func(*world) {}},
+		ruleCase{"backups_off", warns(cluster, "", "with the public file of the cluster's kit"), recordKit},
+		ruleCase{"backups_off", nil, enableBackups},
+		ruleCase{"kit_unknown", warns(cluster, "", "the cluster has no kit"), enableBackups},
+		ruleCase{"kit_unknown", warns(cluster, "", "chancery cluster set-kit --kit kit.pub"), recordKit},
+		ruleCase{"kit_unknown", nil, func(w *world) {
+			recordKit(w)
+			kit := *w.View().Cluster().Kit
+			kit.EscrowKey = []byte("escrow")
+			kit.EscrowKeySHA256 = fmt.Sprintf("%x", sha256.Sum256(kit.EscrowKey))
+			w.do(&command.SetSettings{Settings: w.View().Cluster().Settings, Kit: &kit})
+		}},
 		ruleCase{"root_retired", warns(issuer, "tls", "remove that root"), func(w *world) {
 			certifyByKit(w)
 			recordKit(w)

@@ -28,7 +28,6 @@ func (s Status) Notices() []Finding {
 	p.run(AboutCluster, p.slowKeyStores)
 	p.run(AboutConsumers, func() { p.consumerTokens(false) }, p.suspendedTestIdentities)
 	p.found = append(p.found, s.ProbeNotices()...)
-	p.run(AboutCluster, p.kitUnknown)
 	p.run(AboutIssuer, p.retiredRoots, p.pendingRootMoves, p.narrowedRoots, p.unenforcedLimits, func() { p.expiringChains(false) }, func() { p.unlistedCAs(false) })
 	p.run(AboutKey, func() { p.kitEscrow(true) }, p.revokedByRecovery)
 	return append(p.found, s.Keys.notices...)

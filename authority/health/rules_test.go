@@ -52,8 +52,8 @@ func TestRules(t *testing.T) {
 	for _, c := range ruleCases {
 		t.Run(string(c.code), func(t *testing.T) {
 			w := newWorld(t)
-			if found := w.input().Findings(); len(found) > 0 {
-				t.Fatalf("a healthy cluster has findings: %+v", found)
+			if found := w.input().Findings(); len(found) != 1 || found[0].Code != "backups_off" {
+				t.Fatalf("a cluster that lacks only a kit has the findings %+v", found)
 			}
 			c.change(w)
 			found := w.findings(c.code)
@@ -130,7 +130,6 @@ var ruleCases = []ruleCase{
 	{"guard_behind", warns(cluster, "node2", "no room"), func(w *world) { w.node2.GuardTrouble = "no room" }},
 	{"backup_failed", warns(cluster, "node2", "no room"), func(w *world) { enableBackups(w); w.node2.BackupTrouble = "no room" }},
 	{"backup_failed", nil, func(w *world) { w.node2.BackupTrouble = "no recipients" }},
-	{"backups_off", warns(cluster, "", "no recipients"), func(w *world) { w.node2.BackupTrouble = "no recipients" }},
 	{"idp_unreachable", warns(cluster, "github", "no route"), func(w *world) { w.node2.UnreachableIDPs = map[string]string{"github": "no route"} }},
 	{"task_failing", warns(cluster, "node2", "keeps failing to sweep"), func(w *world) { w.node2.FailingTasks = map[string]string{"sweep": "refused"} }},
 	{"keystore_saturated", warns(cluster, "node2", "faster than it signs"), func(w *world) { w.node2.Saturated = true }},
@@ -235,9 +234,6 @@ var ruleCases = []ruleCase{
 	{"backups_local", nil, backupsAt(health.BackupsDevelopment, health.BackupsDevelopment)},
 	{"no_backup_node", warns(cluster, "", "no running node has a backup directory"), enableBackups},
 	{"no_backup_node", nil, func(w *world) { enableBackups(w); w.node2.Storage.NoBackupDir = false }},
-	{"backups_off", warns(cluster, "", "escrow copies"), func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Shared, []byte("escrow"))) }},
-	{"backups_off", nil, func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Shared, []byte("escrow"))); enableBackups(w) }},
-	{"backups_off", nil, func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Shared, nil)) }},
 	{"entries_lost", critical(cluster, "node2", "chancery node reapply node2"), func(w *world) { w.node2.Storage.Lost = &health.LostEntries{} }},
 	{"disk_rolled_back", warns(cluster, "node2", "by 9 entries"), func(w *world) { w.node2.Storage.Rollback = "by 9 entries" }},
 	{"snapshot_rejected", warns(cluster, "node2", "unknown voters"), func(w *world) { w.node2.Storage.UnsignedSnapshot = "unknown voters" }},

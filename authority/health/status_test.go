@@ -311,7 +311,8 @@ func TestKeyScanCountsAndListsCriticalFindingsFirst(t *testing.T) {
 	if s.Keys.Total != 4 || s.Keys.WithoutActive != 1 || s.Keys.Overdue != 0 {
 		t.Errorf("counts = %+v", s.Keys)
 	}
-	if found := s.Findings(); len(found) != 2 || found[0].Code != "instance_lost" || found[1].Code != "no_active_version" {
+	found := slices.DeleteFunc(s.Findings(), func(f health.Finding) bool { return f.Topic != health.AboutKey })
+	if len(found) != 2 || found[0].Code != "instance_lost" || found[1].Code != "no_active_version" {
 		t.Errorf("findings = %+v", found)
 	}
 }

@@ -131,16 +131,17 @@ func TestKitRestoresOrStatusSaysWhyNot(t *testing.T) {
 
 func TestRecordKit(t *testing.T) {
 	c := newTeamCluster(t)
-	problems, notices := c.findings("kit_unknown")
-	if problems != "" || notices == "" {
-		t.Errorf("without a record: problems %q, notices %q", problems, notices)
+	c.setRecipients(nil, kitRecipient)
+	if problems, _ := c.findings("kit_unknown"); problems == "" {
+		t.Error("status has no problem without a record")
 	}
 	set := wire.SetCluster{Settings: c.ledger.View().Cluster().Settings, Kit: kitWith(c.root, kitEscrow)}
+	set.Kit.EscrowKey = kitEscrow
 	_ = refused(t, c.putCluster(teamLead, set), wire.Denied)
 	_ = refused(t, c.putCluster("admin", wire.SetCluster{Settings: set.Settings, Kit: new(lifecycle.Kit)}), wire.Invalid)
 	get[wire.Operation](t, c.putCluster("admin", set))
-	if _, notices := c.findings("kit_unknown"); notices != "" {
-		t.Errorf("with a record: %s", notices)
+	if problems, _ := c.findings("kit_unknown"); problems != "" {
+		t.Errorf("with a record: %s", problems)
 	}
 
 	older := startIn(t, command.Format6)

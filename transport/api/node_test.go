@@ -159,7 +159,7 @@ func TestStatus(t *testing.T) {
 	healthy := NodeHealth{State: "follower", LeaseUsable: true, Keystore: hsm.Health{OK: true}, AppliedIndex: 7, Staleness: seconds(0)}
 	status.Nodes = map[lifecycle.NodeID]NodeHealth{n.ledger.NodeID(): healthy, ledgertest.NodeID("node2"): healthy}
 	s := get[wire.Status](t, n.ask("signer", "GET", wire.PathStatus, nil))
-	if s.Leader != "n1" || len(s.Nodes) != 2 || s.Keys.Total != 1 || len(s.Problems) != 0 || s.AnsweredBy != "n1" || s.Quorum.Voters != 1 || s.Nodes[0].StalenessMS == nil {
+	if s.Leader != "n1" || len(s.Nodes) != 2 || s.Keys.Total != 1 || len(s.Problems) != 1 || s.Problems[0].Code != "backups_off" || s.AnsweredBy != "n1" || s.Quorum.Voters != 1 || s.Nodes[0].StalenessMS == nil {
 		t.Errorf("status = %+v", s)
 	}
 	sick := healthy
