@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"context"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
@@ -11,10 +12,11 @@ import (
 )
 
 // prune removes what the file omits and could restore. Revoking a principal or a key is permanent,
-// so it does neither.
+// so it does neither. It also spares the kit's admin, without which the kit cannot restore a backup.
 func (p *planner) prune() {
 	for _, name := range sortedKeys(p.state.principals) {
-		if p.file.principals[name] == nil {
+		belongsToKit := p.state.kit != nil && slices.Contains(p.state.principals[name].Certs, p.state.kit.RecoveryKeySHA256)
+		if p.file.principals[name] == nil && !belongsToKit {
 			want := p.state.principals[name]
 			want.Roles = nil
 			p.setPrincipal(name, want)

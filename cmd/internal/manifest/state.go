@@ -25,6 +25,7 @@ type State struct {
 	HasChangeSets bool
 
 	settings   lifecycle.Settings
+	kit        *lifecycle.Kit // nil if the cluster has none
 	idps       map[string]IDP
 	profiles   map[string]wire.Profile
 	principals map[string]Principal // those that a file can manage
@@ -82,6 +83,7 @@ func ReadState(ctx context.Context, c *client.Client, wanted func(name string) b
 		return nil, err
 	}
 	s := newState(cluster.Settings, *me)
+	s.kit = cluster.Kit
 	s.HasChangeSets = len(cluster.Settings.Approvals) > 0 && cluster.Format >= command.Format10
 	for _, read := range []func(context.Context, *client.Client) error{s.readConsumers, s.readAccess, s.readPKI, s.readProposals} {
 		if err := read(ctx, c); err != nil {
