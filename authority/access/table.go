@@ -218,6 +218,7 @@ var Table = []Row{
 	{Route: "snapshot.save", Words: words("snapshot save", "snapshot diff"), Right: permission.SnapshotSave},
 	{Words: words("apply"), Right: permission.ClusterRead},                               // each change also needs the permission of its own route
 	{Words: words("ceremony request", "ceremony deliver"), Right: permission.KeyCustody}, // likewise
+	{Words: words("cluster set-kit"), Right: permission.ClusterEdit},                     // likewise
 	{Route: "live"},
 	{Route: "ready"},
 	{Route: "openapi"},
