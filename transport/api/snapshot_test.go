@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -50,4 +51,15 @@ func TestSlowSnapshot(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSnapshotSendsOnlyArchiveFilesOfTheState(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := startInMemory(t, func(c *Config) {
+			c.CopyArchive = func(io.Writer, *lifecycle.Archive) error { return errors.New("a file was read") }
+		})
+		path := wire.PathSnapshot + "?" + wire.QueryArchive + "=log-1.archive"
+		refused(t, n.ask("admin", "GET", path, nil), wire.NotFound)
+		refused(t, n.ask("auditor", "GET", path, nil), wire.Denied)
+	})
 }
