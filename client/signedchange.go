@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/sshsign"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
@@ -108,6 +109,10 @@ func signatureRequest(err error) *wire.Error {
 
 // signChange adds the signature of a call to its header.
 func (c *Client) signChange(ctx context.Context, cl *call, refusal *wire.Error) (*translate.Signable, error) {
+	// The leader has removed any token from the comments of its plan, and would reject one in a signed request.
+	if body, err := encode(cl.body); err == nil && userinput.HasToken(string(body)) {
+		cl.body = json.RawMessage(userinput.RedactComments(body))
+	}
 	signable, err := c.buildChange(cl, refusal.Signing)
 	if err != nil {
 		return nil, err

@@ -37,6 +37,20 @@ func Redact(s string) string {
 	return s
 }
 
+// jsonComment matches the members of a JSON object that explain a change. Replacing them in place leaves a
+// malformed body for the decoder to reject.
+var jsonComment = regexp.MustCompile(`"(?:comment|reason|business_reason)"\s*:\s*"(?:[^"\\]|\\.)*"`)
+
+// RedactComments applies Redact to those comments in the JSON body of a change that quote a token.
+func RedactComments(body []byte) []byte {
+	return jsonComment.ReplaceAllFunc(body, func(member []byte) []byte {
+		if !HasToken(string(member)) {
+			return member
+		}
+		return []byte(Redact(string(member)))
+	})
+}
+
 // TokenID returns the ID of an API or session token, which may be redacted. It returns any other
 // text redacted, so the result never contains a secret.
 func TokenID(s string) string {

@@ -2,18 +2,14 @@ package api
 
 import (
 	"bytes"
-	"regexp"
 
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// jsonComment matches the members of a JSON object that explain a change. Replacing them in place leaves a
-// malformed body for the decoder to reject.
-var jsonComment = regexp.MustCompile(`"(?:comment|reason|business_reason)"\s*:\s*"(?:[^"\\]|\\.)*"`)
-
 // redactComments removes tokens from the comments of an unsigned change, so that quoting a leaked token
-// does not stop the response to the leak. A signature covers the original text.
+// does not stop the response to the leak. A signature covers the original text, so a client that signs
+// removes them itself.
 func (c *call) redactComments() {
 	if c.route.kind != change || !bytes.Contains(c.body, []byte("chy")) {
 		return
@@ -21,12 +17,7 @@ func (c *call) redactComments() {
 	if signature := c.r.Header.Get(wire.HeaderSignature); signature != "" && signature != wire.SignatureOffer {
 		return
 	}
-	c.body = jsonComment.ReplaceAllFunc(c.body, func(member []byte) []byte {
-		if !userinput.HasToken(string(member)) {
-			return member
-		}
-		return []byte(userinput.Redact(string(member)))
-	})
+	c.body = userinput.RedactComments(c.body)
 }
 
 // checkNoSecret rejects a request that has a token outside its Authorization header, before a handler
