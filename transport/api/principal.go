@@ -287,6 +287,7 @@ func (c *call) createToken(req authority.Request, in *wire.CreateToken) (any, er
 	out.Token, out.Position = c.createdToken(r), c.newPosition()
 	if plan, op := proposedSecret[*command.AddToken](c, r); op != nil {
 		out.ID, out.ExpiresAt, out.Approval = plan.ID, wire.Time(plan.ExpiresAt), op
+		out.SigningKey = plan.SigningKey
 	}
 	if out.Principal == "" {
 		out.Principal, out.Label = in.Principal, in.Label
