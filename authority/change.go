@@ -36,7 +36,7 @@ type Request struct {
 
 	Signature       *ChangeSignature // nil = unsigned
 	OffersSignature bool             // the caller wants to sign even if the cluster does not require it
-	NewKey          string           // the public key that the client has generated for a new token; "" = none
+	NewKey          string           // the public key that the client has generated for a token or an enrolment; "" = none
 
 	emergency bool // see of
 	signsOut  bool // a console session revokes itself, which needs no role

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -19,10 +20,6 @@ import (
 // because their hashes are stored separately.
 const EnrolPrefix = TokenPrefix + "enrol_"
 
-// enrolledTTL is the lifetime of the bearer token of an enrolled consumer, if the settings
-// allow that long.
-const enrolledTTL = 366 * lifecycle.Day
-
 // newEnrolment makes the one-time secret of a consumer. The log gets only its hash.
 func (s *Service) newEnrolment() (secret string, e command.Enrolment) {
 	secret = EnrolPrefix + randomSecret()
@@ -30,10 +27,20 @@ func (s *Service) newEnrolment() (secret string, e command.Enrolment) {
 	return secret, command.Enrolment{Hash: hash[:], ExpiresAt: s.Now().Add(lifecycle.DefaultEnrolment)}
 }
 
+// enrolmentKey returns the signing key to register for a consumer's enrolment, or "" for none. Only a test
+// identity needs one, because an unsigned token can do everything else that a consumer does.
+func enrolmentKey(v *state.View, req Request, r command.ConsumerRecord) string {
+	if r.TestIdentity == nil || v.Cluster().Format < command.Format10 {
+		return ""
+	}
+	return req.NewKey
+}
+
 // RegisterConsumer registers a verifier. The enrolment token is returned only here: a
 // repeat of the request returns the outcome and an empty token.
 func (s *Service) RegisterConsumer(ctx context.Context, req Request, r command.ConsumerRecord) (Result, string, lifecycle.Instant, error) {
 	secret, enrolment := s.newEnrolment()
+	enrolment.SigningKey = enrolmentKey(s.View(), req, r)
 	if lifecycle.Rule(s.View().Cluster().Settings.Approvals, lifecycle.ApprovePrincipals) != nil {
 		enrolment.ExpiresAt = enrolment.ExpiresAt.Add(lifecycle.DefaultProposalLife)
 	}
@@ -87,6 +94,7 @@ func (s *Service) UpdateConsumerWith(ctx context.Context, req Request, ifMatch u
 	body := &command.UpdateConsumer{Consumer: r, AcceptEnrolment: opts.AcceptEnrolment, NewTestIdentity: opts.NewTestIdentity}
 	if opts.Enrol {
 		enrolment.ExpiresAt = enrolment.ExpiresAt.Add(lifecycle.DefaultProposalLife)
+		enrolment.SigningKey = enrolmentKey(s.View(), req, r)
 		body.Enrolment = &enrolment
 	} else {
 		secret, enrolment.ExpiresAt = "", 0
@@ -175,15 +183,28 @@ func (s *Service) EnrolConsumerWithKey(ctx context.Context, req Request, name, s
 	id := randomHex(8)
 	e := Enrolled{TokenID: id, Token: TokenPrefix + id + "_" + randomSecret()}
 	bought := HashToken(e.Token)
-	label = cmp.Or(label, "enrolled")
+	tokenHash := bought[:]
+	// A client may offer to sign with any key, but only the enrolment's own counts.
+	req.OffersSignature = req.NewKey != "" && c.TestIdentity != nil && req.NewKey == c.TestIdentity.EnrolmentKey
+	if !req.OffersSignature {
+		req.Signature = nil
+	}
+	if req.drewSecret() {
+		e, tokenHash = Enrolled{TokenID: req.Signature.TokenID}, req.Signature.Verifier
+	}
+	label = cmp.Or(label, compose.EnrolledLabel)
 	req.Caller = Caller{Principal: name, Remote: req.Caller.Remote}
 	r, err := s.change(ctx, req, permission.TokenSelf, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := checkProbeKey(v, c, probeKey); err != nil {
 			return nil, nil, err
 		}
-		e.ExpiresAt = s.Now().Add(min(enrolledTTL, v.Cluster().Settings.MaxTokenTTL))
-		return &command.EnrolConsumer{Consumer: name, Spent: hash[:], TokenID: id, TokenHash: bought[:], Label: label, ExpiresAt: e.ExpiresAt,
-			ProbeKey: probeKey}, nil, nil
+		e.ExpiresAt = req.SignedTime(s.Now().Add(min(compose.EnrolledTTL, v.Cluster().Settings.MaxTokenTTL)))
+		var reads []command.RowRef
+		if req.Signature != nil { // a key that is replaced meanwhile must not look like a forgery
+			reads = append(reads, state.RefConsumer(v.Consumer(name)))
+		}
+		return &command.EnrolConsumer{Consumer: name, Spent: hash[:], TokenID: e.TokenID, TokenHash: tokenHash, Label: label, ExpiresAt: e.ExpiresAt,
+			ProbeKey: probeKey}, reads, nil
 	})
 	if err != nil || r.DryRun || r.Outcome.Replayed {
 		e = Enrolled{}

@@ -47,7 +47,8 @@ func (r Request) drewSecret() bool { return r.Signature != nil && r.Signature.To
 func attachSignature(v *state.View, req Request, verb permission.Verb, cmd *command.Command) error {
 	// Apply accepts an admin's unsigned token for itself, but that token could not sign.
 	createsToken := cmd.Body.Kind() == command.KindAddToken && (verb == permission.TokenEdit || req.drewSecret())
-	if !createsToken && v.ClassOf(cmd) != state.ClassCaller {
+	signsEnrolment := cmd.Body.Kind() == command.KindEnrolConsumer && req.OffersSignature
+	if !createsToken && !signsEnrolment && v.ClassOf(cmd) != state.ClassCaller {
 		return v.CheckSignatures(cmd).Err()
 	}
 	cluster := v.Cluster()

@@ -9,13 +9,13 @@ import (
 
 // RegisterConsumer registers a verifier. Only this answer contains its enrolment token.
 func (c *Client) RegisterConsumer(ctx context.Context, r wire.RegisterConsumer, opts ...Option) (*wire.ConsumerRegistration, error) {
-	return send[wire.ConsumerRegistration](ctx, c, http.MethodPost, wire.PathConsumers, r, opts)
+	return c.sendRegistration(ctx, http.MethodPost, wire.PathConsumers, r, opts)
 }
 
 // ChangeConsumer replaces the registration of a verifier and needs IfMatch. With Enrol it
 // also makes a new enrolment token.
 func (c *Client) ChangeConsumer(ctx context.Context, name string, r wire.RegisterConsumer, opts ...Option) (*wire.ConsumerRegistration, error) {
-	return send[wire.ConsumerRegistration](ctx, c, http.MethodPut, wire.Path(wire.PathConsumer, name), r, opts)
+	return c.sendRegistration(ctx, http.MethodPut, wire.Path(wire.PathConsumer, name), r, opts)
 }
 
 // Consumers lists the registered verifiers, and unregistered clients that fetch keys. Filter:
@@ -41,7 +41,7 @@ func (c *Client) WaiveConsumer(ctx context.Context, name string, w wire.WaiveCon
 
 // EnrolConsumer exchanges an enrolment token for a bearer token. It needs no credential.
 func (c *Client) EnrolConsumer(ctx context.Context, name string, e wire.Enrol, opts ...Option) (*wire.Enrolled, error) {
-	return send[wire.Enrolled](ctx, c, http.MethodPost, wire.Path(wire.PathEnrolConsumer, name), e, opts)
+	return c.sendEnrolment(ctx, wire.Path(wire.PathEnrolConsumer, name), e, opts)
 }
 
 // CanaryChallenge asks for test signatures, with which an instance proves that it has loaded

@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"golang.org/x/crypto/ssh"
+
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -36,6 +38,7 @@ type call struct {
 	maxBytes     int           // of the response; 0 = wire.MaxAnswerBytes
 	stale        bool          // an old answer is accepted
 	answer       func(addr string, h http.Header)
+	signer       ssh.Signer // signs the change instead of the caller's key; nil = none
 
 	// public calls go to public listeners. They send no credentials, and use only those parts
 	// of the answer that are signed.

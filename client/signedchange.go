@@ -117,11 +117,14 @@ func (c *Client) signChange(ctx context.Context, cl *call, refusal *wire.Error) 
 	if err != nil {
 		return nil, err
 	}
-	key, release, err := c.supportedKey(ctx, refusal)
-	if err != nil {
-		return nil, err
+	key := cl.signer
+	if key == nil {
+		var release func()
+		if key, release, err = c.supportedKey(ctx, refusal); err != nil {
+			return nil, err
+		}
+		defer release()
 	}
-	defer release()
 	return signable, attach(cl, signable, func(statement []byte) ([]byte, error) { return sshsign.Sign(key, command.ChangeNamespace, statement) })
 }
 
@@ -261,6 +264,10 @@ func insertSecret(out any, s *translate.Signable) (err error) {
 	case *wire.CreatedToken:
 		if r.ID == s.Signature.TokenID {
 			r.Secret = s.Token
+		}
+	case *wire.Enrolled:
+		if r.TokenID == s.Signature.TokenID {
+			r.Token = s.Token
 		}
 	case *wire.JoinToken:
 		if r.ID == s.Signature.TokenID && r.Token != "" {

@@ -65,8 +65,9 @@ func TestTableAgreesWithApply(t *testing.T) {
 			} else if rule := cmp.Or(r.Rule, r.Right); r.Governed && !slices.Contains(d.approvals, rule) {
 				t.Errorf("route %s is governed by %s, but the approval verbs of %s are %v", r.Route, rule, kind, d.approvals)
 			}
-			found = found || r.Right == d.permission
-			ownToken := kind == command.KindAddToken && (r.Right == "" || r.Right == permission.TokenSelf) // Apply requires TokenSelf too
+			createsToken := kind == command.KindAddToken || kind == command.KindEnrolConsumer
+			ownToken := createsToken && (r.Right == "" || r.Right == permission.TokenSelf) // Apply requires TokenSelf too
+			found = found || r.Right == d.permission || (ownToken && d.permission == permission.TokenSelf)
 			if d.permission != "" && r.Right != d.permission && !ownToken {
 				t.Errorf("route %s requires %q, but Apply requires %q for %s", r.Route, r.Right, d.permission, kind)
 			}

@@ -16,7 +16,8 @@ func TestStatementCoversEveryField(t *testing.T) {
 	planned := []string{
 		"CreateKey.Instances", "CreateKey.ConfirmBy", "CreateIssuer.Key.Instances", "CreateIssuer.Key.ConfirmBy",
 		"PrepareVersion.Instances", "Replace.Instances", "ScheduleDestroy.DestroyAt",
-		"RegisterConsumer.Enrolment", "UpdateConsumer.Enrolment", // buys only an unsigned token
+		"RegisterConsumer.Enrolment.Hash", "UpdateConsumer.Enrolment.Hash", // buys only an unsigned token
+		"RegisterConsumer.Enrolment.ExpiresAt", "UpdateConsumer.Enrolment.ExpiresAt",
 		"ScheduleDestroy.Cancel", "DealKey.Dealer", "SetNodeRoles.Replaces", // select another class
 		"DealKey.SPKI", // Apply compares it with the version's
 	}
@@ -25,6 +26,8 @@ func TestStatementCoversEveryField(t *testing.T) {
 		switch c := b.(type) {
 		case *AddJoinToken:
 			c.PublicKey = filled(1)
+		case *EnrolConsumer:
+			c.ProbeKey = filled(1)
 		case *ReleaseCertificates:
 			c.Untracked = []lifecycle.UntrackedID{{KID: exampleKID, Serial: "02"}}
 		}

@@ -17,7 +17,12 @@ const (
 	LoginTTL     = 8 * lifecycle.Hour
 	JoinTokenTTL = 10 * lifecycle.Minute
 	WaiverTTL    = 7 * lifecycle.Day
+
+	EnrolledTTL = 366 * lifecycle.Day // of the token of an enrolled consumer, if the settings allow that long
 )
+
+// EnrolledLabel is the default label of the token that an enrolment creates.
+const EnrolledLabel = "enrolled"
 
 // LoginLabel is the label of the token that a login creates.
 const LoginLabel = command.LoginLabel

@@ -37,6 +37,9 @@ type TestIdentity struct {
 	// ExcludedKeys has the CAs and JWT keys that were added to the consumer after the identity was set. The
 	// identity gets no credentials of them. From Format 10 on.
 	ExcludedKeys []KeyID `cbor:"12,keyasint,omitempty" json:",omitempty"`
+	// EnrolmentKey is the public key that came with Enrolment, as in authorized_keys. An enrolment that it
+	// signs is never pending. From Format 10 on.
+	EnrolmentKey string `cbor:"13,keyasint,omitempty" json:",omitempty"`
 }
 
 // Grantors returns the principals in GrantedBy, each once.

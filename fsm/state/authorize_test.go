@@ -72,6 +72,7 @@ func permissionCases(p *pki) []permissionCase {
 		{&command.RegisterConsumer{Consumer: probedAs("probe")}, "operator:ci signer:ci"},
 		{&command.UpdateConsumer{Consumer: verifier(eu, lifecycle.Required, 1, "cd")}, "operator:ci operator:cd"},
 		{&command.RetireConsumer{Name: eu}, "operator:ci"},
+		{&command.EnrolConsumer{Consumer: "caller"}, "auditor:none"},
 		{&command.WaiveConsumer{Consumer: eu, Key: ci, Version: 1}, "operator:ci"},
 
 		{newIssuer("new", lifecycle.RootIssuer, "", node), "admin:new"},

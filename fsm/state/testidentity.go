@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/permission"
+	"github.com/chancery-project/chancery/fsm/sshsig"
 )
 
 // A test identity lets a consumer obtain certificates and JWTs without the role signer. A change that
@@ -245,6 +246,7 @@ func (x *tx) applyTestGrant(g *TestGrant, enrolment *command.Enrolment) Outcome 
 	}
 	if enrolment != nil {
 		t.Enrolment = enrolment.Hash
+		t.EnrolmentKey = enrolment.SigningKey
 	}
 	if caller := x.registration(""); !slices.Contains(t.GrantedBy, caller) {
 		if len(t.GrantedBy) == lifecycle.MaxTestGrants {
@@ -275,8 +277,22 @@ func (x *tx) grantTestToken(c *command.AddToken) Outcome {
 	return x.bindCredentials(c.Principal, lifecycle.TestEnrolment{TokenID: c.ID})
 }
 
+// classifyEnrolment lets an enrolment without a signature through. Its token is marked as unsigned.
+func classifyEnrolment(x *tx, _ *command.EnrolConsumer) Class {
+	if len(x.head.Signatures) == 0 || x.Cluster().Format < command.Format10 {
+		return ClassFree
+	}
+	return ClassCaller
+}
+
+// isEnrolmentKey reports whether key came with the unused enrolment token of a consumer's test identity.
+func (r rows) isEnrolmentKey(consumer string, key sshsig.Key) bool {
+	t := r.TestIdentity(consumer)
+	return t != nil && t.EnrolmentKey == key.String()
+}
+
 // enrolTestIdentity gives the test identity to the token and the probe key of an enrolment. A leader can
-// forge that entry, so under signed_changes=required they wait for acceptEnrolment.
+// forge that entry, so under signed_changes=required an unsigned one waits for acceptEnrolment.
 func (x *tx) enrolTestIdentity(c *command.EnrolConsumer) Outcome {
 	old := x.TestIdentity(c.Consumer)
 	authorized := old != nil && bytes.Equal(old.Enrolment, c.Spent)
@@ -293,12 +309,13 @@ func (x *tx) enrolTestIdentity(c *command.EnrolConsumer) Outcome {
 		return o
 	}
 	t := *old
-	t.Enrolment, t.Pending = nil, nil
-	if x.requiresSignatures() && (len(c.ProbeKey) > 0 || t.Audience != "") {
+	t.Enrolment, t.EnrolmentKey, t.Pending = nil, "", nil
+	unsigned := x.requiresSignatures() && x.statement == nil
+	if unsigned && (len(c.ProbeKey) > 0 || t.Audience != "") {
 		t.Pending = &enrolment
 	}
 	x.putTestIdentity(c.Consumer, &t)
-	if x.requiresSignatures() {
+	if unsigned {
 		return Outcome{}
 	}
 	return x.bindCredentials(c.Consumer, enrolment)

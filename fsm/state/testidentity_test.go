@@ -226,6 +226,53 @@ func TestUnsignedEnrolmentWaitsForASignedChange(t *testing.T) {
 	}
 }
 
+func TestSignedEnrolmentNeedsNoFurtherChange(t *testing.T) {
+	f := withTestIdentity(t)
+	admin := withCertificate("ops", lifecycle.Admin, "*")
+	admin.Principal.Grants = append(admin.Principal.Grants, lifecycle.Grant{Role: lifecycle.Signer, Keys: "*"})
+	f.ok(admin)
+	f.l.RequireSignatures(t)
+	rejected := func(what string, cmd *command.Command) {
+		t.Helper()
+		if o := f.propose(cmd); o.Code != state.SignatureRequired {
+			t.Errorf("%s: got %q (%s)", what, o.Code, o.Detail)
+		}
+	}
+	again := f.enrollingAgain(probedAs("probe"))
+	again.Enrolment.SigningKey = publicLine("enrolment")
+	substituted := f.signedBy("ops", again)
+	again.Enrolment.SigningKey = publicLine("forged")
+	rejected("a substituted enrolment key", substituted)
+	again.Enrolment.SigningKey = publicLine("enrolment")
+	if o := f.propose(f.signedBy("ops", again)); !o.OK() {
+		t.Fatal(o.Err())
+	}
+
+	enrol := f.enrollingWithKey("token-new", "new")
+	signedWith := func(key string, body command.Body) *command.Command {
+		return f.l.SignedCommand(f, eu, tokenKey(key), body)
+	}
+	rejected("another key", signedWith("forged", enrol))
+	rejected("another actor", f.signedBy("ops", enrol))
+	rejected("another change", signedWith("enrolment", &command.AddToken{ID: "token-own", Principal: eu, Hash: secretHash("own"), ExpiresAt: f.now().Add(lifecycle.Hour)}))
+	for what, edit := range map[string]func(*command.EnrolConsumer){
+		"a substituted token":     func(c *command.EnrolConsumer) { c.TokenHash = secretHash("forged") },
+		"a substituted probe key": func(c *command.EnrolConsumer) { c.ProbeKey = f.enrollingWithKey("token-new", "forged").ProbeKey },
+	} {
+		forged := *enrol
+		cmd := signedWith("enrolment", &forged)
+		edit(&forged)
+		rejected(what, cmd)
+	}
+	if o := f.propose(signedWith("enrolment", enrol)); !o.OK() {
+		t.Fatal(o.Err())
+	}
+	if got := f.testIdentity(); got.Pending != nil || !bytes.Equal(got.PublicKey, enrol.ProbeKey) || !got.AllowsToken("token-new") || f.l.View().Token("token-new").Unsigned {
+		t.Errorf("after the signed enrolment, the identity is %+v", got)
+	}
+	rejected("a second use", signedWith("enrolment", f.enrollingWithKey("token-second", "second")))
+}
+
 // TestEndedTestIdentityStaysEnded also applies each entry's withdrawals to a state that lacks the entry.
 func TestEndedTestIdentityStaysEnded(t *testing.T) {
 	for name, change := range map[string]func(*fixture) command.Body{

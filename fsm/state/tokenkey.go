@@ -46,7 +46,14 @@ func (r rows) tokenWithKey(principal string, bearer lifecycle.Source, key sshsig
 }
 
 // checkSigningKey rejects a key that is neither the actor's own, nor that of the token in the header.
-func (x *tx) checkSigningKey(p *lifecycle.Principal, key sshsig.Key) Outcome {
+// An enrolment is signed only by the key that came with it, which signs nothing else.
+func (x *tx) checkSigningKey(p *lifecycle.Principal, key sshsig.Key, body command.Body) Outcome {
+	if c, ok := body.(*command.EnrolConsumer); ok {
+		if c.Consumer != p.Name || !x.isEnrolmentKey(p.Name, key) {
+			return refuse(SignatureRequired, c.Consumer, "the enrolment is signed with %s, which is not the key of the consumer's unused enrolment", key.Fingerprint())
+		}
+		return Outcome{}
+	}
 	if hasOwnKey(p, key) {
 		return Outcome{}
 	}
@@ -68,7 +75,7 @@ func hasOwnKey(p *lifecycle.Principal, key sshsig.Key) bool {
 // SignerSource returns the credential to record for a signature of p that has been verified. bearer is
 // the credential that authenticated the request.
 func (r rows) SignerSource(p *lifecycle.Principal, bearer lifecycle.Source, key sshsig.Key) lifecycle.Source {
-	if !hasOwnKey(p, key) && r.tokenWithKey(p.Name, bearer, key) != nil {
+	if !hasOwnKey(p, key) && (r.tokenWithKey(p.Name, bearer, key) != nil || r.isEnrolmentKey(p.Name, key)) {
 		return bearer
 	}
 	return SigningKeySource(p, key)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -53,17 +52,10 @@ func (m *machine) enrol(t *testing.T) {
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `chancery() { "$CHANCERY_PROGRAM" "$@"; }`+"\nexec 2>&1\n"+commands)
 	cmd.Dir, cmd.Env = m.files, m.cluster.adminEnv()
-	out, err := testcluster.Output(cmd, nil)
-	if err != nil {
+	if _, err := testcluster.Output(cmd, nil); err != nil {
 		t.Fatal(err)
 	}
-	if match := acceptCommand.FindStringSubmatch(out); match != nil {
-		m.cluster.run(strings.Fields(match[1])...)
-	}
 }
-
-// acceptCommand matches what consumer enrol asks an admin to run if changes must be signed.
-var acceptCommand = regexp.MustCompile(`chancery (consumer register .* --accept-enrolment \w+)`)
 
 // startAgent runs the agent as its unit does, with nothing but the context file. The machine's systemctl
 // waits until the server has started, and signals it.

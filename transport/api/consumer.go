@@ -90,7 +90,24 @@ func (c *call) registration(a requested, r authority.Result, secret string, expi
 	if err != nil {
 		return nil, err
 	}
-	return wire.ConsumerRegistration{Operation: *out.(*wire.Operation), EnrolmentToken: secret, EnrolmentExpiresAt: wire.Time(expires)}, nil
+	reg := wire.ConsumerRegistration{Operation: *out.(*wire.Operation), EnrolmentToken: secret, EnrolmentExpiresAt: wire.Time(expires)}
+	if secret != "" {
+		reg.EnrolmentKey = enrolmentKeyOf(r.Change)
+	}
+	return reg, nil
+}
+
+// enrolmentKeyOf returns the signing key of the enrolment that a change creates, or "".
+func enrolmentKeyOf(change command.Body) string {
+	switch c := change.(type) {
+	case *command.RegisterConsumer:
+		return c.Enrolment.SigningKey
+	case *command.UpdateConsumer:
+		if c.Enrolment != nil {
+			return c.Enrolment.SigningKey
+		}
+	}
+	return ""
 }
 
 func (c *call) retireConsumer(req authority.Request, in *wire.RetireConsumer) (any, error) {

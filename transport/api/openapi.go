@@ -101,6 +101,7 @@ func (d *describer) operation(r *route, answer object) object {
 		responses["307"] = object{"description": "the leader decides, and a client certificate cannot be carried to it: ask there", "headers": object{"Location": object{"schema": object{"type": "string", "format": "uri"}}}}
 		params = append(params, parameter("header", wire.HeaderRequestID, false, object{"type": "string", "format": "uuid", "description": "UUIDv7: a request that is repeated with it happens once"}))
 		params = append(params, parameter("header", wire.HeaderSignature, false, object{"type": "string", "description": "The caller's signature, for a change that requires one"}))
+		params = append(params, parameter("header", wire.HeaderNewKey, false, object{"type": "string", "description": "The Ed25519 public key for the token or enrollment that the change creates, as in authorized_keys"}))
 		params = append(params, parameter("header", wire.HeaderRead, false, object{"type": "string", "description": "The digest of the values from which the Go SDK built the change"}))
 		params = append(params, parameter("header", wire.HeaderFormat, false, object{"type": "integer", "description": "The newest state format whose fields the client knows; it cannot replace an object in which a newer field is set"}))
 	case read:

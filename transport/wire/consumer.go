@@ -47,7 +47,15 @@ type ConsumerRegistration struct {
 	Operation
 	EnrolmentToken     string `json:"enrolment_token,omitempty"` // "chy_enrol_..."
 	EnrolmentExpiresAt Time   `json:"enrolment_expires_at,omitzero"`
+
+	// EnrolmentKey is the public key that signs the enrollment of a consumer with a test identity. The SDK
+	// generates it, and adds its private half to EnrolmentToken as a second line. Its EnrolConsumer takes
+	// both lines, and sends only the first.
+	EnrolmentKey string `json:"enrolment_key,omitempty"`
 }
+
+// EnrolmentKeyPrefix begins the line with an enrollment's private key.
+const EnrolmentKeyPrefix = "chy_enrol_key_"
 
 // RetireConsumer ends the registration of a consumer.
 type RetireConsumer struct {

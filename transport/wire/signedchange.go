@@ -14,8 +14,9 @@ const HeaderSignature = "Chancery-Signature"
 // SignatureOffer asks the leader for SigningInputs even if the cluster does not require signatures.
 const SignatureOffer = "offer"
 
-// HeaderNewKey carries the Ed25519 public key that the client has generated for a new token, as in
-// authorized_keys. The leader ignores it if the token gets no signing key.
+// HeaderNewKey carries the Ed25519 public key that the client has generated for a new token or
+// enrollment, as in authorized_keys. The leader ignores it if that gets no signing key. A request to enroll
+// sends the enrollment's key in it, to offer a signature with that key.
 const HeaderNewKey = "Chancery-New-Key"
 
 // HeaderRead carries the digest of the values from which a change was built. The change fails with

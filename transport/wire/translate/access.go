@@ -3,6 +3,7 @@ package translate
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"slices"
 
@@ -21,6 +22,7 @@ func init() {
 	register(wire.PathIDPs, (*builder).addIDP)
 	register(wire.PathConsumers, (*builder).registerConsumer)
 	register(wire.PathConsumer, (*builder).updateConsumer)
+	register(wire.PathEnrolConsumer, (*builder).enrolConsumer)
 	register(wire.PathRetireConsumer, (*builder).retireConsumer)
 	register(wire.PathWaiveConsumer, (*builder).waiveConsumer)
 }
@@ -171,7 +173,8 @@ func Consumer(name string, in *wire.RegisterConsumer) command.ConsumerRecord {
 
 func (b *builder) registerConsumer() command.Body {
 	in := request[wire.RegisterConsumer](b)
-	return &command.RegisterConsumer{Consumer: Consumer(in.Name, in)}
+	key := b.signingKey(planned[command.RegisterConsumer](b).Enrolment.SigningKey)
+	return &command.RegisterConsumer{Consumer: Consumer(in.Name, in), Enrolment: command.Enrolment{SigningKey: key}}
 }
 
 func (b *builder) updateConsumer() command.Body {
@@ -179,8 +182,20 @@ func (b *builder) updateConsumer() command.Body {
 	c := &command.UpdateConsumer{Consumer: Consumer(b.name, in), AcceptEnrolment: in.AcceptEnrolment, NewTestIdentity: in.NewTestIdentity}
 	if in.Enrol {
 		c.Enrolment = &command.Enrolment{}
+		if plan := planned[command.UpdateConsumer](b).Enrolment; plan != nil {
+			c.Enrolment.SigningKey = b.signingKey(plan.SigningKey)
+		}
 	}
 	return c
+}
+
+func (b *builder) enrolConsumer() command.Body {
+	in := request[wire.Enrol](b)
+	probeKey, err := base64.StdEncoding.DecodeString(in.ProbeKey)
+	b.fail(err)
+	spent := sha256.Sum256([]byte(in.EnrolmentToken))
+	t := b.newToken(b.name, cmp.Or(in.Label, compose.EnrolledLabel), b.expiry(planned[command.EnrolConsumer](b).ExpiresAt, compose.EnrolledTTL))
+	return &command.EnrolConsumer{Consumer: b.name, Spent: spent[:], TokenID: t.ID, TokenHash: t.Hash, Label: t.Label, ExpiresAt: t.ExpiresAt, ProbeKey: probeKey}
 }
 
 func (b *builder) retireConsumer() command.Body {

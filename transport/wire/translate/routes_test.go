@@ -24,7 +24,7 @@ var unsignedRoutes = []string{
 	// These record something.
 	"key.confirm", "cert.issue", "cert.renew", "ssh.renew", "consumer.confirm", "consumer.end-report", "cluster.raise-format",
 	// These create a token that is marked as unsigned. A current client signs a login with translate.Login.
-	"auth.session", "consumer.enrol", "login",
+	"auth.session", "login",
 	"proposal.approve",  // the body contains the approver's signature
 	"cert.import-batch", // cert.import has signed the batch's hash
 	"node.reprovision",  // it leaves the rotation to key.rotate

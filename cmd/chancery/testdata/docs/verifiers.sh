@@ -7,17 +7,6 @@ clean_up() {
 }
 trap clean_up EXIT
 
-# chancery saves the warnings of consumer enrol, for accept_enrolment.
-chancery() {
-	if [[ "$1 $2" == 'consumer enrol' ]]; then
-		command chancery "$@" 2>enrol.log || { cat enrol.log; return 1; }
-	else
-		command chancery "$@"
-	fi
-}
-
-accept_enrolment() { eval "$(grep -Eo 'chancery consumer register .* --accept-enrolment \w+' enrol.log || echo false)"; }
-
 start_nginx() {
 	local run=(chancery --context ./consumer-nginx.context consumer run nginx --format crl --roots root.pem --out crls.pem)
 	chancery cert issue localhost --issuer dev --out server.pem --key-out server.key

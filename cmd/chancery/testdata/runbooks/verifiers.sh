@@ -84,16 +84,11 @@ renew_enrolments() {
 # enrol NAME FLAG... registers a consumer with a test identity, and leaves its context file for
 # install_credentials. Only nginx's probe logs in with a certificate, and so needs a probe key.
 enrol() {
-	local probe_key=() digest
+	local probe_key=()
 	[[ $1 != edge ]] || probe_key=(--probe-key)
 	chancery consumer register "$@" --probe-as chancery-probe --out "$1.token"
-	chancery consumer enrol "$1" --enrolment "$1.token" "${probe_key[@]}" --context-out "/run/shared/consumer-$1.context" 2>&1 | tee enrol.log
+	chancery consumer enrol "$1" --enrolment "$1.token" "${probe_key[@]}" --context-out "/run/shared/consumer-$1.context"
 	rm "$1.token"
-	# sshd's probe gets no credential that it could use, so there is nothing to accept.
-	if [[ $1 != bastion ]]; then
-		digest=$(grep -Po -- '--accept-enrolment \K\w+' enrol.log)
-		chancery consumer register "$1" --replace --accept-enrolment "$digest"
-	fi
 }
 
 enrol_stale() {

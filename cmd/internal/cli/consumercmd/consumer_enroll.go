@@ -57,7 +57,7 @@ func enrolConsumer(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	secret, err := userinput.Token(s.String("enrolment"), b)
+	secret, err := readEnrolment(s.String("enrolment"), b)
 	if err != nil {
 		return err
 	}
@@ -98,6 +98,15 @@ func enrolConsumer(s *cmdutil.Session) error {
 	return s.WriteFile("-", []byte(e.Token+"\n"), 0)
 }
 
+// readEnrolment returns the enrollment token in a file, followed by its key if it came with one.
+func readEnrolment(name string, b []byte) (string, error) {
+	text, err := userinput.Text(name, b)
+	if err == nil && strings.Contains(text, wire.EnrolmentKeyPrefix) {
+		return strings.TrimSpace(text), nil
+	}
+	return userinput.Token(name, b)
+}
+
 // An enroller sends an enrolment request.
 type enroller func(*cmdutil.Session, wire.Enrol) (*wire.Enrolled, error)
 
@@ -111,7 +120,7 @@ func sendEnrolment(s *cmdutil.Session, request wire.Enrol) (*wire.Enrolled, erro
 	e, err := s.Conn.EnrolConsumer(s.Ctx, s.Arg(0), request, s.ChangeOptions()...)
 	if err == nil && e.Pending {
 		hash := sha256.Sum256([]byte(e.Token))
-		e.Warnings = append(e.Warnings, fmt.Sprintf("this cluster requires signed changes, so the probe cannot log in until an admin runs: "+
+		e.Warnings = append(e.Warnings, fmt.Sprintf("the enrollment was not signed with a key of its own, so the probe cannot log in until an admin runs: "+
 			"chancery consumer register %s --replace --accept-enrolment %x", s.Arg(0), lifecycle.EnrolmentDigest(hash[:], publicKey)))
 	}
 	return e, err

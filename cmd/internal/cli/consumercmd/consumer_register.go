@@ -61,7 +61,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 			cmdutil.String("probe-issuer", "set the iss claim of the probe's JWTs to `ISSUER`").AllowEmpty().DefaultText("that of the key's policy"),
 			cmdutil.Bool("clients-only", "record that the verifier checks the certificates of clients, and never those of servers"),
 			cmdutil.Bool("no-probe", "record that no probe exists for this kind of verifier"),
-			cmdutil.String("accept-enrolment", "let the enrollment with `DIGEST` use the test identity; consumer enrol prints it if changes must be signed"),
+			cmdutil.String("accept-enrolment", "let the enrollment with `DIGEST` use the test identity; consumer enrol prints it if the enrollment has no key"),
 			cmdutil.OutputFile("out", "write the enrollment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrollment token"),
