@@ -178,6 +178,9 @@ func (n *lyingNode) change(r *http.Request, body []byte) upstream {
 	if !preview || r.Header.Get(wire.HeaderSignature) != "" {
 		header = append(header, wire.HeaderSignature, wire.SignatureOffer)
 	}
+	if key := r.Header.Get(wire.HeaderNewKey); key != "" {
+		header = append(header, wire.HeaderNewKey, key)
+	}
 	if r.Method == http.MethodPut {
 		header = append(header, "If-Match", n.forward(&http.Request{Method: http.MethodGet, Header: r.Header}, r.URL.Path, nil).header.Get("ETag"))
 	}
@@ -243,7 +246,8 @@ func (n *lyingNode) takeSignature(r *http.Request, body []byte) bool {
 	}
 	n.signatures++
 	// Rebuild the command that the client signed. Cluster, epoch, base and node names are Apply's.
-	request := translate.Request{Path: r.URL.Path, Body: body, RequestID: r.Header.Get(wire.HeaderRequestID), Now: n.n1.service.Now()}
+	request := translate.Request{Path: r.URL.Path, Body: body, RequestID: r.Header.Get(wire.HeaderRequestID), Now: n.n1.service.Now(),
+		NewKey: r.Header.Get(wire.HeaderNewKey)}
 	var s *translate.Signable
 	if r.URL.Path == wire.PathLogin {
 		s, err = translate.Login(request, n.sent[wire.PathLogin], signature.Time)
@@ -259,6 +263,8 @@ func (n *lyingNode) takeSignature(r *http.Request, body []byte) bool {
 		switch c := signed.(type) {
 		case *command.AddToken:
 			c.ID, c.Hash = tokenID, verifier
+		case *command.EnrolConsumer:
+			c.TokenID, c.TokenHash = tokenID, verifier
 		case *command.AddJoinToken:
 			c.ID, c.PublicKey = tokenID, verifier
 		}
@@ -278,7 +284,11 @@ func (n *lyingNode) takeSignature(r *http.Request, body []byte) bool {
 		return err == nil
 	}
 	if valid() {
-		n.usable = append(n.usable, usableSignature{varyingValues.ReplaceAllString(string(statement("", nil)), "-"), signature.Time, valid})
+		text := varyingValues.ReplaceAllString(string(statement("", nil)), "-")
+		if request.NewKey != "" {
+			text = strings.ReplaceAll(text, request.NewKey, "the client's new key")
+		}
+		n.usable = append(n.usable, usableSignature{text, signature.Time, valid})
 	}
 	return true
 }
@@ -349,6 +359,9 @@ func (n *lyingNode) falsehoods(value any) []any {
 	case string:
 		if twin := n.twins[v]; twin != "" {
 			return []any{twin}
+		}
+		if strings.HasPrefix(v, "ssh-ed25519 ") {
+			return []any{liarPublicKey(n.t)}
 		}
 		if _, err := strconv.Atoi(strings.TrimRight(v, "dhms")); err == nil {
 			return []any{"1" + v}

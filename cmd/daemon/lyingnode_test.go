@@ -35,6 +35,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -98,6 +99,8 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "principal grant bot --role auditor", signs: 1},
 		{line: "principal ungrant bot --role operator:web", signs: 1, plan: &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "bot"}}},
 		{line: "token create job", signs: 1},
+		{line: "token create deploy --out new.token", signs: 1, as: "deploy"},
+		{line: "key policy set web --owner deploy", signs: 1, as: "deploy"},
 		{line: "login --ssh-key ops --out login.token", signs: 1},
 		{line: "acme bind bot --issuer corp", signs: 1, chosen: []string{"secret-generation"},
 			plan: &command.AddToken{ExpiresAt: f.n1.service.Now().Add(lifecycle.Day)}},
@@ -120,6 +123,9 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "consumer register probed --replace --expect 3", signs: 1},
 		{line: "consumer register probed --replace --probe-audience other --probe-issuer https://127.0.0.1/other", signs: 1},
 		{line: "consumer register probed --replace --accept-enrolment " + f.enrolment, signs: 1},
+		{line: "consumer register probed --again", signs: 1},
+		{line: "consumer enrol keyed --enrolment keyed.enrolment --label l --out keyed.token", signs: 1, as: "keyed",
+			plan: &command.EnrolConsumer{ExpiresAt: f.n1.service.Now().Add(compose.EnrolledTTL)}},
 		{line: "consumer retire app --comment c", signs: 1},
 		{line: "consumer waive app --key rolling --version 3 --comment c", signs: 1},
 
@@ -187,6 +193,7 @@ func TestLyingNodeGainsNothing(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.line, func(t *testing.T) { f.check(t, &c) })
 	}
+	t.Run("forged entries", f.checkForgedEntries)
 }
 
 func (f *liarFixture) check(t *testing.T, c *liarCase) {
@@ -270,7 +277,10 @@ type liarFixture struct {
 
 func (f *liarFixture) cli(ctx context.Context, as, line string) (code int, output string) {
 	var out bytes.Buffer
-	args := strings.Fields(fmt.Sprintf("chancery %s --token-file %s.token --sign-as %[2]s --timeout %s", line, as, authzTimeout))
+	args := strings.Fields(fmt.Sprintf("chancery %s --token-file %s.token --timeout %s", line, as, authzTimeout))
+	if _, err := os.Stat(as); err == nil { // the others sign with the key of their token or enrollment
+		args = append(args, "--sign-as", as)
+	}
 	return RunCLI(ctx, args, strings.NewReader(""), &out, &out), out.String()
 }
 
@@ -307,6 +317,8 @@ func newLiarFixture(t *testing.T) *liarFixture {
 
 	f.do(t, "idp add ci --issuer https://127.0.0.1:1/ci --audience a --jwks idp.jwks",
 		"principal add bot --role signer:* --role operator:web --ssh-key bot.pub",
+		"principal add deploy --role admin", "token create deploy --out deploy.token", "token create deploy --ttl 12h --out short.token",
+		"token create deploy --out revoked.token", "principal add other --role operator", "token create other --out other.token",
 		"principal add job --role auditor", "profile set site --file profile.json",
 		"issuer create root --root --node n1"+named, "issuer create root2 --root --node n1 --path-len 2"+named,
 		"issuer create corp --parent root --permit-dns corp.test --permit-ip 10.0.0.0/8"+named,
@@ -320,7 +332,11 @@ func newLiarFixture(t *testing.T) *liarFixture {
 	f.do(t, "key policy set paused --owner leaver", "key suspend held", "key suspend held-shared", "rotation pause paused --reason r",
 		"key rotate shared --wait published", "key rotate rolling", "key activate rolling --early --comment c", "key rotate rolling --wait published",
 		"consumer register app --owner me --contact me@example.test --key web --key rolling --out app.enrolment",
-		"consumer register probed --owner me --class observer --key corp --probe-as probe --probe-audience api --clients-only --out probed.enrolment")
+		"consumer register probed --owner me --class observer --key corp --probe-as probe --probe-audience api --clients-only --out probed.enrolment",
+		"consumer register keyed --owner me --class observer --key corp --probe-as probe --probe-audience api --clients-only --out keyed.enrolment",
+		"token revoke "+string(must(os.ReadFile("revoked.token"))(t)))
+	// Without its key, an enrollment waits for a signed change.
+	writeHere(t, "probed.enrolment", strings.Fields(string(must(os.ReadFile("probed.enrolment"))(t)))[0])
 	for _, file := range []string{"a", "b"} {
 		f.do(t, fmt.Sprintf("cert issue --issuer corp --dns %s.corp.test --out %[1]s.pem --key-out %[1]s.key", file), "cert revoke "+file+".pem --reason certificateHold --yes")
 		f.serials = append(f.serials, fmt.Sprintf("%040x", parseLeaf(t, string(must(os.ReadFile(file+".pem"))(t))).SerialNumber))
@@ -393,7 +409,7 @@ func (f *liarFixture) writeFiles(t *testing.T) {
 		"rules.json":   `{"approvals": [{"verb": "cluster.write", "needs": 1, "approvers": ["ann"]}, {"verb": "principal.write", "needs": 1, "approvers": ["ann"]}]}`,
 		"create.toml":  "[keys.team-new]\npurpose = 'artifact'\nowner = 'me'\nreason = 'test'\n",
 		"prune.toml": "[principals.ops]\n[principals.admin]\n[principals.ann]\n[principals.team]\n[principals.bot]\n" +
-			"[principals.dana]\n[principals.operators]\n[idps.ci]\n[idps.sso]\n",
+			"[principals.deploy]\n[principals.other]\n[principals.dana]\n[principals.operators]\n[idps.ci]\n[idps.sso]\n",
 		"client.secret": "public",
 		"sso.toml":      "idps.sso.scopes = ['roles']\nprincipals.dana.roles = ['operator', 'auditor']\n",
 		"update.toml": `
