@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -73,7 +74,7 @@ func (h *heldCredential) logIn(*node) error {
 
 // joinAgain joins with a new token and the removed node's identity key.
 func (h *heldCredential) joinAgain(*node) error {
-	token, err := h.admin.CreateJoinToken(ctx(h.t), wire.CreateJoinToken{})
+	token, err := h.admin.CreateJoinToken(ctx(h.t), wire.CreateJoinToken{}, client.BreakGlass("model"))
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (h *heldCredential) grantKeyAgain(flag string) {
 // addProviderAgain adds the provider under a new name. A thief of its key can sign new JWTs.
 func (h *heldCredential) addProviderAgain(n *node) {
 	name := h.newName("again")
-	_, err := h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: name, Issuer: h.issuer.URL, Audience: "chancery", JWKS: string(h.issuer.Keys())})
+	_, err := h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: name, Issuer: h.issuer.URL, Audience: "chancery", JWKS: string(h.issuer.Keys())}, client.BreakGlass("model"))
 	if !h.reportsTheft() {
 		h.noError(err)
 		h.cli("principal", "grant", h.name, "--jwt", name+" sub=job", bypassApproval)

@@ -82,8 +82,8 @@ func (m *recoveryModel) holdCredential(c revocationCase) *heldCredential {
 func (m *recoveryModel) retiredSigner() *node {
 	n := m.layOut()
 	addBackupDir(m.t, n, m.path("backups"))
-	m.enrol(n)
-	m.promoteSigner(n)
+	m.enrol(n, client.BreakGlass("model"))
+	m.promoteSigner(n, client.BreakGlass("model"))
 	m.waitReady(n, "?for=sign")
 	m.reconnect(m.nodes...)
 	m.nodes, m.retired = m.others(n), append(m.retired, n)
@@ -104,7 +104,7 @@ func (h *heldCredential) addAdmin() {
 		add("--cert-of", h.file)
 	case lifecycle.FromJWTRule, lifecycle.FromIDP:
 		p := idptest.New(h.t)
-		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", JWKS: string(p.Keys())}))
+		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", JWKS: string(p.Keys())}, client.BreakGlass("model")))
 		h.id, h.token = h.name+" sub=job", p.Token("chancery", "sub", "job", "exp", h.started.Unix()+3000)
 		h.issuer, h.rule = p, h.id
 		add("--jwt", h.id)
@@ -112,7 +112,7 @@ func (h *heldCredential) addAdmin() {
 		p := idptest.New(h.t).ServeOpenID("chancery")
 		p.Behave(idptest.Behavior{Claims: map[string]any{"sub": "dana", "email": "dana@example.test"}})
 		h.provider = p
-		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", CA: p.CA, JWKS: string(p.Keys()), SSO: true}))
+		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", CA: p.CA, JWKS: string(p.Keys()), SSO: true}, client.BreakGlass("model")))
 		h.id, h.token = h.name+"/dana@example.test", p.Token("chancery", "sub", "dana", "email", "dana@example.test", "exp", h.started.Unix()+3000)
 		h.issuer, h.rule = p.Provider, h.name+" sub=dana"
 		add("--jwt", h.rule, "--sso-only")

@@ -153,7 +153,8 @@ var ssoSession = &derivedKind{name: "a session from the console's single sign-on
 }}
 
 func (h *heldCredential) createTokenWith(c *client.Client, principal string) string {
-	token, err := c.CreateToken(ctx(h.t), wire.CreateToken{Principal: principal})
+	defer h.allowBreakGlass()()
+	token, err := c.CreateToken(ctx(h.t), wire.CreateToken{Principal: principal}, client.BreakGlass("model"))
 	h.noError(err)
 	return token.Secret
 }
@@ -167,12 +168,18 @@ var secondGenerationToken = &derivedKind{name: "an API token created with a deri
 	return h.useToken(h.createTokenWith(h.clientAs(h.survivor, own, nil), "prober"))
 }}
 
+// allowBreakGlass lets the credential's principal skip approvals until undo is called.
+func (h *heldCredential) allowBreakGlass() (undo func()) {
+	h.cli("cluster", "set", "--file", h.writeFile("glass.json", fmt.Appendf(nil, `{"break_glass": ["admin", %q]}`, h.name)), bypassApproval)
+	return func() {
+		h.cli("cluster", "set", "--file", h.writeFile("glass.json", []byte(`{"break_glass": ["admin"]}`)), bypassApproval)
+	}
+}
+
 // addTestIdentity registers a consumer of one key with the held credential.
 func (h *heldCredential) addTestIdentity(key string) probedConsumer {
-	h.cli("cluster", "set", "--file", h.writeFile("glass.json", fmt.Appendf(nil, `{"break_glass": ["admin", %q]}`, h.name)), bypassApproval)
-	c := h.registerProbed(h.client(h.survivor), h.newName("probed"), key)
-	h.cli("cluster", "set", "--file", h.writeFile("glass.json", []byte(`{"break_glass": ["admin"]}`)), bypassApproval)
-	return c
+	defer h.allowBreakGlass()()
+	return h.registerProbed(h.client(h.survivor), h.newName("probed"), key)
 }
 
 var testToken = &derivedKind{name: "the JWTs of a test identity", route: "consumer.test-tokens", sources: credentialsAndPeople, derive: func(h *heldCredential) useFunc {
@@ -193,7 +200,8 @@ var testCertificate = &derivedKind{name: "a certificate of a test identity", rou
 }}
 
 var joinToken = &derivedKind{name: "a join token", route: "node.token", sources: credentialsAndPeople, singleUse: true, derive: func(h *heldCredential) useFunc {
-	token, err := h.client(h.survivor).CreateJoinToken(ctx(h.t), wire.CreateJoinToken{TTL: lifecycle.Hour})
+	defer h.allowBreakGlass()()
+	token, err := h.client(h.survivor).CreateJoinToken(ctx(h.t), wire.CreateJoinToken{TTL: lifecycle.Hour}, client.BreakGlass("model"))
 	h.noError(err)
 	joiner := h.layOut()
 	h.nodes = h.others(joiner)
@@ -226,7 +234,8 @@ func acmeResult(err error) error {
 }
 
 func (h *heldCredential) bind() *acme.Account {
-	b, err := h.client(h.survivor).BindAccount(ctx(h.t), wire.BindAccount{Principal: "prober", Issuer: sharedIssuer, Uses: 20})
+	defer h.allowBreakGlass()()
+	b, err := h.client(h.survivor).BindAccount(ctx(h.t), wire.BindAccount{Principal: "prober", Issuer: sharedIssuer, Uses: 20}, client.BreakGlass("model"))
 	h.noError(err)
 	key, err := base64.RawURLEncoding.DecodeString(b.HMACKey)
 	h.noError(err)

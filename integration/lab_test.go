@@ -186,12 +186,12 @@ func (c *lab) join() *node {
 }
 
 // enrol is join for a node that was laid out.
-func (c *lab) enrol(n *node) {
+func (c *lab) enrol(n *node, opts ...client.Option) {
 	c.t.Helper()
 	var token *wire.JoinToken
 	eventually(c.t, time.Minute, "a join token", func() string {
 		var err error
-		if token, err = c.admin.CreateJoinToken(ctx(c.t), wire.CreateJoinToken{}); err != nil {
+		if token, err = c.admin.CreateJoinToken(ctx(c.t), wire.CreateJoinToken{}, opts...); err != nil {
 			return err.Error()
 		}
 		if token.Token == "" {
@@ -224,9 +224,9 @@ func (c *lab) promote(n *node) {
 }
 
 // promoteSigner gives a node the right to sign and no vote.
-func (c *lab) promoteSigner(n *node) {
+func (c *lab) promoteSigner(n *node, opts ...client.Option) {
 	c.t.Helper()
-	if _, err := c.admin.Promote(ctx(c.t), n.name, wire.Promote{Signer: true}); err != nil {
+	if _, err := c.admin.Promote(ctx(c.t), n.name, wire.Promote{Signer: true}, opts...); err != nil {
 		c.t.Fatalf("promote %s: %v", n.name, err)
 	}
 }

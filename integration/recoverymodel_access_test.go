@@ -25,7 +25,7 @@ const bypassApproval = "--break-glass=model"
 
 func (m *recoveryModel) createToken(principal string) (token *wire.CreatedToken) {
 	m.retry("a token for "+principal, func() (err error) {
-		if token, err = m.admin.CreateToken(ctx(m.t), wire.CreateToken{Principal: principal}); err != nil {
+		if token, err = m.admin.CreateToken(ctx(m.t), wire.CreateToken{Principal: principal}, client.BreakGlass("model")); err != nil {
 			return err
 		}
 		return expect("the response has the secret", token.Secret != "", true) // not if the SDK retried
@@ -78,7 +78,7 @@ func (m *recoveryModel) addProvider(name string) (jwt string, removeKey func()) 
 	p := idptest.New(m.t)
 	p.Rotate("kept", "removed")
 	req := wire.AddIDP{Name: name, Issuer: p.URL, Audience: "chancery", JWKS: string(p.Keys())}
-	m.acknowledged(m.admin.AddIDP(ctx(m.t), req))
+	m.acknowledged(m.admin.AddIDP(ctx(m.t), req, client.BreakGlass("model")))
 	m.addSigner(name, "--jwt", name+" sub=job")
 	jwt = p.Token("chancery", "sub", "job")
 	p.Rotate("kept")
@@ -126,7 +126,7 @@ func droppedProfileSubject(m *recoveryModel, s *trustSubject) {
 }
 
 func enrollmentSubject(m *recoveryModel, s *trustSubject) {
-	r, err := m.admin.RegisterConsumer(ctx(m.t), wire.RegisterConsumer{Name: s.name, Owner: "lab@example.test", Keys: []string{controlKey}})
+	r, err := m.admin.RegisterConsumer(ctx(m.t), wire.RegisterConsumer{Name: s.name, Owner: "lab@example.test", Keys: []string{controlKey}}, client.BreakGlass("model"))
 	m.noError(err)
 	enroll := func() error {
 		_, err := m.admin.EnrolConsumer(ctx(m.t), s.name, wire.Enrol{EnrolmentToken: r.EnrolmentToken})

@@ -141,7 +141,7 @@ func (m *recoveryModel) resume(fork int, plan string) {
 	for _, n := range m.others(m.survivor) {
 		m.loseDisk(n)
 		token := m.path(m.newName("join"))
-		m.cli("node", "token", "--adopt", n.name, "--voter", "--out", token)
+		m.cli("node", "token", "--adopt", n.name, "--voter", "--out", token, bypassApproval)
 		n.must("join", "--adopt", "--config", n.config, "--token-file", token)
 		plugIn(m.t, n)
 		n.start(m.t)
@@ -238,7 +238,7 @@ func (m *recoveryModel) rollBackDiskAndGuard(withdraw func()) {
 	m.survivor.start(m.t)
 	m.reconnect(m.nodes...)
 	m.awaitHealthy()
-	m.cli("node", "promote", m.survivor.name) // a rebuild costs the node its vote
+	m.cli("node", "promote", m.survivor.name, bypassApproval) // a rebuild costs the node its vote
 	m.followPlan(fork, r.stdout+r.stderr)
 
 	// Before it issues again, a rebuilt node revokes the unrecorded certificates that it signed

@@ -142,7 +142,7 @@ func (c *reportCluster) backUp() {
 // The only evidence is the withdrawals-* files, because later backups depend on timing.
 func (c *reportCluster) restore() {
 	var last struct{ ID string }
-	c.read(&last, "token create "+byAuditor)
+	c.read(&last, "token create "+byAdmin) // the caller's own token needs no approval
 	c.must("token revoke " + last.ID)
 	c.await("the last revocation is backed up", func() bool { return c.hasWithdrawal(last.ID) })
 	for node := 1; node <= c.nodes; node++ {

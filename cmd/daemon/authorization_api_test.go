@@ -303,7 +303,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "proposal.show", object: "$proposal", want: only(proposalReaders)},
 		{name: "proposal.statement", object: "$proposal", want: only(proposalReaders)},
 		{name: "proposal.reject", object: "$proposal", body: comment, want: only(asApprover)},
-		{name: "proposal.combine: a proposal that is no part", body: `{"parts":["$proposal"]}`, want: expect{"invalid": anyRole &^ (asSession | asOtherSession)}},
+		{name: "proposal.combine: a proposal that is no part", body: `{"parts":["$proposal"]}`, want: expect{"invalid": anyRole}},
 		{name: "proposal.withdraw", object: "$proposal", body: comment, want: only(asOwner)},
 
 		{name: "operation.list", object: "?principal=$t", shows: "$operation", want: expect{allowed: operationReaders, hidden: outsiders&^asRoleRemoved | notAuditors}},
