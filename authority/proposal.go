@@ -226,7 +226,7 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal, at lifecyc
 			d.DestroyAt = max(at, v.Clock()).Add(max(lifecycle.Milliseconds(d.DestroyAt-p.OpenedAt), k.Policy.DestroyWait+CommitSlack))
 		}
 	}
-	if c, ok := body.(*command.CreateIssuer); ok && c.Key.Sharing == nil { // nodes that joined later make their instances as for any key
+	if c, ok := body.(*command.CreateIssuer); ok && !c.Key.Sharing.ChoosesCustody() { // the approvers have seen no holders
 		c.Key.Instances = slices.DeleteFunc(c.Key.Instances, func(i command.Intent) bool {
 			n := v.Node(i.Node)
 			return n == nil || !n.Signs()
