@@ -128,6 +128,9 @@ type Cluster struct {
 	JoinPending bool `json:"join_pending,omitempty"`
 
 	Kit *lifecycle.Kit `json:"kit,omitempty"` // nil = no offline kit has been recorded
+
+	// SharedByDefault lists the algorithms with which a new key that verifiers pin is shared by default.
+	SharedByDefault []lifecycle.Algorithm `json:"shared_by_default,omitempty"`
 }
 
 // GossipKey identifies a secret that the members share: the gossip key, or that of ACME

@@ -45,7 +45,8 @@ func (p *planner) planIssuers() {
 // uncertified suggests a ceremony for an issuer with escrow, because the layout with a kit has one.
 func (p *planner) uncertified(issuer string) string {
 	next := "chancery issuer csr " + issuer + ", then chancery issuer import " + issuer
-	if e := p.file.issuers[issuer]; e != nil && e.spec.Escrow != "" || p.state.keys[issuer].Escrow != "" {
+	e := p.file.issuers[issuer]
+	if (e != nil && e.spec.Escrow != "") || p.state.keys[issuer].Escrow != "" || p.state.escrowKey != nil {
 		next = "chancery ceremony request --out FILE; without a kit, run " + next
 	}
 	return "issuer " + issuer + " needs a certificate from its external CA: run " + next
@@ -56,7 +57,7 @@ func (p *planner) createIssuer(name string, e *entry[Issuer]) {
 	if kind == lifecycle.RootIssuer {
 		unshared = lifecycle.Singleton
 	}
-	material := e.spec.withDefaults(unshared)
+	material := p.withDefaults(e.spec.Material, unshared, len(e.spec.Policy.Require) == 0)
 	if material.Custody == lifecycle.Singleton && len(material.Nodes) == 0 {
 		material.Nodes = p.state.defaultHolder()
 	}
@@ -88,10 +89,16 @@ func (p *planner) createIssuer(name string, e *entry[Issuer]) {
 		return
 	}
 	p.checkTerms(c, want.Hierarchy, Terms{}, want.Terms)
+	// The request has no policy, so it must specify the custody that the policy requires.
+	var custody lifecycle.Custody
+	chosen := e.spec.Custody != "" || len(e.spec.Nodes) > 0 || len(want.Policy.Require) > 0
+	if chosen && want.Custody != lifecycle.Shared && p.state.format >= command.Format10 {
+		custody, intent.DeclinedSharing = want.Custody, true
+	}
 	c.intent = &command.CreateIssuer{Of: kind, Parent: lifecycle.KeyID(want.Parent), Key: *intent, Terms: want.stored()}
 	c.send = func(ctx context.Context, conn *client.Client, _ string, opts ...client.Option) (*wire.Operation, error) {
 		return conn.CreateIssuer(ctx, wire.CreateIssuer{
-			Name: name, Kind: kind, Parent: want.Parent, Alg: string(want.Alg), Bits: want.Bits, Node: want.node(), Sharing: want.sharing(),
+			Name: name, Kind: kind, Parent: want.Parent, Alg: string(want.Alg), Bits: want.Bits, Custody: custody, Node: want.node(), Sharing: want.sharing(),
 			Owner: want.Owner, Reason: want.Reason, Terms: want.Terms.request(Terms{}),
 		}, opts...)
 	}

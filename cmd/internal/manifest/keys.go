@@ -73,8 +73,13 @@ func (p *planner) checkExisting(at path, name string, have keyState, want Materi
 func (m Material) creatable() bool { return m.Create == nil || *m.Create }
 
 // withDefaults fills in what the table of a new key or issuer omits.
-func (m Material) withDefaults(custody lifecycle.Custody) Material {
-	m.Alg, m.Custody = cmp.Or(m.Alg, lifecycle.ES256), cmp.Or(m.Custody, custody)
+// unshared is its custody unless the cluster shares such keys, which it does only if shareable is true.
+func (p *planner) withDefaults(m Material, unshared lifecycle.Custody, shareable bool) Material {
+	m.Alg = cmp.Or(m.Alg, lifecycle.ES256)
+	if m.Custody == "" && shareable && len(m.Nodes) == 0 && slices.Contains(p.state.sharedByDefault, m.Alg) {
+		m.Custody = lifecycle.Shared
+	}
+	m.Custody = cmp.Or(m.Custody, unshared)
 	if m.Alg.IsRSA() {
 		m.Bits = cmp.Or(m.Bits, lifecycle.DefaultRSABits)
 	}
@@ -102,7 +107,7 @@ func (m Material) sharing() *wire.Sharing {
 }
 
 func (p *planner) createKey(name string, e *entry[Key]) {
-	material := e.spec.withDefaults(lifecycle.Distributed)
+	material := p.withDefaults(e.spec.Material, lifecycle.Distributed, e.spec.Purpose.IsPinned(lifecycle.KeyID(e.spec.Issuer)) && len(e.spec.Policy.Require) == 0)
 	defaults := Key{Metadata: Metadata{Policy: compose.KeyPolicy(e.spec.Purpose, material.Alg, material.Custody)}}
 	want := e.over(defaults)
 	want.Material = material
@@ -126,7 +131,7 @@ func (p *planner) createKey(name string, e *entry[Key]) {
 			return nil, fmt.Errorf("encode the policy: %w", err)
 		}
 		return conn.CreateKey(ctx, wire.CreateKey{
-			Name: name, Purpose: want.Purpose, Alg: want.Alg, Bits: want.Bits, Custody: want.Custody, Node: want.node(), Sharing: want.sharing(),
+			Name: name, Purpose: want.Purpose, Alg: want.Alg, Bits: want.Bits, Custody: e.spec.Custody, Node: want.node(), Sharing: want.sharing(),
 			Owner: want.Owner, BusinessReason: want.Reason, Labels: want.Labels, Policy: policy, Issuer: want.Issuer,
 		}, opts...)
 	}
@@ -146,7 +151,7 @@ func (p *planner) checkNewKey(c *Change, k Key, certifier string) (_ *command.Cr
 		Name: lifecycle.KeyID(c.Name), Purpose: k.Purpose, Alg: k.Alg, Bits: k.Bits, Custody: k.Custody, Issuer: lifecycle.KeyID(k.Issuer),
 		Owner: k.Owner, Reason: k.Reason, Labels: translate.Labels(k.Labels), Policy: k.Policy,
 	}
-	if p.check(at, cmp.Or(lifecycle.CheckAlgorithm(k.Alg, k.Bits), k.Purpose.CheckAlgorithm(k.Alg), intent.CheckIssuer(), checkCustody(k.Material))) {
+	if p.check(at, cmp.Or(lifecycle.CheckAlgorithm(k.Alg, k.Bits), k.Purpose.CheckAlgorithm(k.Alg), intent.CheckIssuer(), p.checkCustody(k.Material))) {
 		p.checkMetadata(at, c.Name, k)
 	}
 	var nodes []lifecycle.NodeID
@@ -161,7 +166,12 @@ func (p *planner) checkNewKey(c *Change, k Key, certifier string) (_ *command.Cr
 		slices.Sort(nodes)
 		intent.Sharing = &command.Sharing{Provenance: lifecycle.Dealt}
 		intent.Sharing.Nodes, intent.Sharing.EscrowKey = slices.Compact(nodes), s.EscrowKey
+		if s.EscrowKey == nil && !s.NoEscrow {
+			intent.Sharing.EscrowKey, intent.Sharing.KitEscrow = p.state.escrowKey, true
+		}
 		c.Shared = true
+	}
+	if intent.Sharing.ChoosesCustody() {
 		p.require(c, permission.KeyCustody, c.Name)
 		if certifier != "" {
 			p.require(c, permission.KeyCustody, certifier)
@@ -170,10 +180,12 @@ func (p *planner) checkNewKey(c *Change, k Key, certifier string) (_ *command.Cr
 	return intent, p.count == before
 }
 
-func checkCustody(m Material) error {
+func (p *planner) checkCustody(m Material) error {
 	switch shared, escrow := m.Custody == lifecycle.Shared, m.Escrow != ""; {
-	case shared && escrow == m.NoEscrow:
-		return errors.New(`custody = "shared" requires either escrow (an RSA public key) or no_escrow = true; without escrow, a node that joins later cannot receive the key`)
+	case escrow && m.NoEscrow:
+		return errors.New("escrow and no_escrow exclude each other")
+	case shared && !escrow && !m.NoEscrow && p.state.escrowKey == nil:
+		return errors.New(`the cluster has no kit, so custody = "shared" requires either escrow (an RSA public key) or no_escrow = true; without escrow, a node that joins later cannot receive the key`)
 	case !shared && (escrow || m.NoEscrow):
 		return errors.New(`escrow and no_escrow require custody = "shared"`)
 	case m.Custody == lifecycle.Singleton && len(m.Nodes) != 1:

@@ -41,6 +41,10 @@ type State struct {
 
 	compromised []lifecycle.Source // the SSH keys and client certificates that cannot be registered again
 
+	format          uint64
+	escrowKey       []byte                // of the kit; nil = none
+	sharedByDefault []lifecycle.Algorithm // see wire.Cluster
+
 	// The responses from which idps and principals were converted.
 	idpReads       map[string]wire.IDP
 	principalReads map[string]wire.Principal
@@ -83,6 +87,10 @@ func ReadState(ctx context.Context, c *client.Client, wanted func(name string) b
 		return nil, err
 	}
 	s := newState(cluster.Settings, *me)
+	s.format, s.sharedByDefault = cluster.Format, cluster.SharedByDefault
+	if cluster.Kit != nil {
+		s.escrowKey = cluster.Kit.EscrowKey
+	}
 	s.kit = cluster.Kit
 	s.HasChangeSets = len(cluster.Settings.Approvals) > 0 && cluster.Format >= command.Format10
 	for _, read := range []func(context.Context, *client.Client) error{s.readConsumers, s.readAccess, s.readPKI, s.readProposals} {
