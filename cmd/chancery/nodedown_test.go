@@ -24,11 +24,11 @@ import (
 const readFixture = `
 chancery node show n1 -o json | jq -e .leader || chancery node transfer-leader n1
 why='--owner pki@example.com --reason test'
-chancery key create files --purpose artifact $why
+chancery key create files --custody distributed --purpose artifact $why
 chancery key create web --purpose token $why
-chancery key create old --purpose artifact $why
+chancery key create old --custody distributed --purpose artifact $why
 chancery issuer create root --root --node n1 --validity 30d $why
-chancery issuer create corp --parent root --validity 10d $why
+chancery issuer create corp --custody distributed --parent root --validity 10d $why
 echo hello > message
 for node in $N1 $N2 $N3; do rm -f sig; chancery sign files --in message --out sig --addr $node; done
 echo '{"sub": "me"}' | chancery jwt sign web --claims - --addr $N3 > jwt

@@ -57,7 +57,7 @@ var (
 	issuingCA = &subjectKind{"issuing CA", func(r *reportCase) reportSubject {
 		k := r.newKey(issuesCertificate)
 		r.vars["ISSUER"] = "ca-root"
-		r.must("issuer create " + k.name + " --parent ca-root" + ownedByKey)
+		r.must("issuer create " + k.name + " --parent ca-root --custody distributed" + ownedByKey)
 		return k.describe(r, k.caCertificate(r))
 	}}
 
@@ -174,7 +174,7 @@ func (k *keySubject) describe(r *reportCase, chain []byte) *keySubject {
 func (r *reportCase) createExternalCA(parent *pkitest.CA) *keySubject {
 	k := r.newKey(issuesCertificate)
 	k.outside = parent
-	r.must("issuer create " + k.name + " --external" + ownedByKey)
+	r.must("issuer create " + k.name + " --external --custody distributed" + ownedByKey)
 	r.must("issuer csr " + k.name + " --node n1 --out " + k.name + ".csr")
 	request, err := x509.ParseCertificateRequest(r.decodePEM(r.readFile(k.name + ".csr")))
 	r.check(err)

@@ -41,8 +41,8 @@ func TestOpenSSH(t *testing.T) {
 	}
 	s.env = append(s.env, "ME="+me.Username, "HOME="+s.dir, "SSH_AUTH_SOCK=")
 	s.run(`echo '{"lead": "1s"}' > policy
-chancery key create people --purpose ssh --owner it@example.com --reason logins --policy policy
-chancery key create hosts --purpose ssh --alg EdDSA --owner it@example.com --reason 'host keys'
+chancery key create people --custody distributed --purpose ssh --owner it@example.com --reason logins --policy policy
+chancery key create hosts --custody distributed --purpose ssh --alg EdDSA --owner it@example.com --reason 'host keys'
 chancery consumer register servers --owner it@example.com --key people --out enrolment
 chancery consumer enrol servers --enrolment enrolment --out token
 ssh-keygen -q -t ed25519 -N '' -f id

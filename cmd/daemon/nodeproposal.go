@@ -22,6 +22,7 @@ var nodeProposals = []nodeProposal{
 	proposalBy("report-condition", (*authority.Peer).ReportCondition),
 	proposalBy("confirm-erased", (*authority.Peer).ConfirmErased),
 	proposalBy("announce-transport-key", (*authority.Peer).AnnounceTransportKey),
+	proposalBy("register-transport-key", (*authority.Peer).RegisterTransportKey),
 	proposalBy("deal-key", (*authority.Peer).DealKey),
 	proposalBy("close-transfer", (*authority.Peer).CloseTransfer),
 	proposalBy("confirm-cleanup", (*authority.Peer).ConfirmCleanup),

@@ -16,15 +16,15 @@ verifier() {
 	as "$name" consumer run "$name" --once --instance "$MACHINE" --out "$name.out" "$@"
 }
 
-chancery issuer create corp-root --root --owner pki@example.com --reason 'company root'
-chancery issuer create web-ca --parent corp-root --owner "$OWNER" --reason TLS
+chancery issuer create corp-root --custody singleton --root --owner pki@example.com --reason 'company root'
+chancery issuer create web-ca --custody distributed --parent corp-root --owner "$OWNER" --reason TLS
 for team in data mesh pay; do
-	chancery issuer create $team-ca --parent corp-root --owner $team@example.com --reason TLS
+	chancery issuer create $team-ca --custody distributed --parent corp-root --owner $team@example.com --reason TLS
 done
 chancery issuer show corp-root --roots root.pem
-chancery key create releases --purpose artifact --owner "$OWNER" --reason 'release files'
+chancery key create releases --custody distributed --purpose artifact --owner "$OWNER" --reason 'release files'
 chancery key create pay-receipts --purpose token --owner pay@example.com --reason receipts
-chancery key create logins --purpose ssh --owner infra@example.com --reason logins
+chancery key create logins --custody distributed --purpose ssh --owner infra@example.com --reason logins
 
 chancery principal add cert-manager --role signer:web-ca --role signer:mesh-ca
 chancery principal add db-operator --role signer:data-ca

@@ -8,7 +8,7 @@ check_boundaries() {
 	"${lead[@]}" cert list --issuer dev | grep api.pay.corp.test
 	local why=(--owner pay@example.com --reason test)
 	"${lead[@]}" key create pay-one --purpose artifact --custody singleton --node n2 "${why[@]}" 2>&1 | grep 'warning: *only node n2 .*can lose 0 more'
-	"${lead[@]}" issuer create pay-lab "${why[@]}" 2>&1 | grep 'warning: *each node signs its own CRL of pay-lab.*can lose 0 more'
+	"${lead[@]}" issuer create pay-lab --custody distributed "${why[@]}" 2>&1 | grep 'warning: *each node signs its own CRL of pay-lab.*can lose 0 more'
 	chancery login --ssh-key lead --out lead.token
 }
 

@@ -1,0 +1,8 @@
+//go:build extended && !clientonly && !windows
+
+package main
+
+import "testing"
+
+// TestDefaultCustody has its own cluster, because it stops a node.
+func TestDefaultCustody(t *testing.T) { liveStories(t, "testdata/defaultcustody") }
