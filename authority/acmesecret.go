@@ -59,8 +59,8 @@ func newestACMESecret(c *lifecycle.Cluster) *lifecycle.SharedKey {
 // leader that drew it was lost and no member has it, a new one is drawn.
 const lostSecretWait = 5 * lifecycle.Second
 
-// acmeSecretTask draws a secret when the first issuer offers ACME, and when no member has the
-// one that the log names.
+// acmeSecretTask draws a secret once the cluster needs one, and when no member has the one that the
+// log names.
 type acmeSecretTask struct {
 	lacksSince lifecycle.Instant // 0 = this leader has the secret
 	retryAt    lifecycle.Instant
@@ -75,7 +75,7 @@ func (t *acmeSecretTask) run(ctx context.Context, s *Service, v *state.View, now
 	}
 	newest, due := newestACMESecret(c), t.retryAt
 	switch {
-	case newest == nil && !slices.ContainsFunc(v.Issuers(), func(i *lifecycle.Issuer) bool { return len(i.ACME) > 0 }):
+	case newest == nil && !needsACMESecret(v):
 		return later
 	case newest != nil && !s.acme.Lacks(newest):
 		t.lacksSince = 0
@@ -87,13 +87,25 @@ func (t *acmeSecretTask) run(ctx context.Context, s *Service, v *state.View, now
 	if now < due {
 		return due
 	}
-	digest, err := s.newACMESecret(Request{}, c, false)
-	if err == nil {
-		_, err = s.proposeAs(ctx, systemActor, &command.RotateACMESecret{Digest: digest}, state.RefCluster(c))
-	}
-	if err != nil && ctx.Err() == nil {
+	if err := s.proposeACMESecret(ctx, c); err != nil && ctx.Err() == nil {
 		s.log.Warn("draw a secret for ACME clients", "err", err)
 	}
 	t.retryAt = now.Add(lifecycle.Milliseconds(taskRetry.Milliseconds()))
 	return t.retryAt
+}
+
+// needsACMESecret reports whether an issuer offers ACME, or a mount exists. The secret also encrypts
+// the logins of Vault's clients.
+func needsACMESecret(v *state.View) bool {
+	return len(v.Cluster().Settings.VaultMounts) > 0 || slices.ContainsFunc(v.Issuers(), func(i *lifecycle.Issuer) bool { return len(i.ACME) > 0 })
+}
+
+// proposeACMESecret generates the secret that follows the one in c, and commits its digest.
+func (s *Service) proposeACMESecret(ctx context.Context, c *lifecycle.Cluster) error {
+	digest, err := s.newACMESecret(Request{}, c, false)
+	if err != nil {
+		return err
+	}
+	_, err = s.proposeAs(ctx, systemActor, &command.RotateACMESecret{Digest: digest}, state.RefCluster(c))
+	return err
 }

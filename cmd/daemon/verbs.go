@@ -35,6 +35,8 @@ const (
 	verbACME       = "acme"
 	verbACMESecret = "acme-secret"
 	verbRefreshIDP = "refresh-idp"
+
+	verbCreateACMESecret = "create-acme-secret"
 )
 
 type empty struct{}
@@ -74,6 +76,9 @@ func serveVerbs(s *peer.Server, n *cluster.Node, svc *authority.Service, gossip 
 	})
 	peer.Handle(s, verbRefreshIDP, func(ctx context.Context, from peer.From, name string) (state.Outcome, error) {
 		return svc.Peer(from.Node, from.Remote).RefreshIDP(ctx, name)
+	})
+	peer.Handle(s, verbCreateACMESecret, func(ctx context.Context, from peer.From, _ empty) (empty, error) {
+		return empty{}, svc.Peer(from.Node, from.Remote).CreateACMESecret(ctx)
 	})
 	peer.Handle(s, verbRescue, func(ctx context.Context, from peer.From, req authority.RescueAsk) (authority.RescueState, error) {
 		return svc.Peer(from.Node, from.Remote).Rescue(ctx, req)

@@ -30,6 +30,7 @@ var (
 	signedPerson     = fieldClass{"signed by the caller, with an exclusion", "Omit or replace the person of a change"}
 	chosenSecret     = fieldClass{"exclusion", "Choose the next gossip key or ACME secret"}
 	discardedCommand = fieldClass{"exclusion", "discard your commands"}
+	extendedLogin    = fieldClass{"exclusion", "Extend or revoke a Vault login"}
 	falseDescription = fieldClass{"exclusion", "Show an approver a false description"}
 	falseExpiry      = fieldClass{"exclusion", "Record a false expiry"}
 	falseRecord      = fieldClass{"exclusion", "Add false records"}
@@ -155,6 +156,9 @@ var fieldTable = []struct {
 	{command.RevokeToken{}, onlyNarrows, "ID"},
 	{command.CollectTokens{}, derivedField, "IDs"},
 	{command.RevokeSources{}, onlyNarrows, "Sources"},
+	{command.RenewVaultLogin{}, extendedLogin, "Login"},
+	{command.RevokeVaultLogin{}, onlyNarrows, "Login"},
+	{command.VaultLogin{}, extendedLogin, "Principal ID FirstExpiry"},
 	{command.RecordLogin{}, falseRecord, "Node Person PersonSub"},
 	{command.RemoveIDP{}, onlyNarrows, "Name"},
 	{command.AddAccount{}, forgedAccount, "ID Principal Issuer SPKI Contact Unbound"},

@@ -19,11 +19,11 @@ import (
 var exemptKinds = map[string]string{
 	"it withdraws trust": `SuspendVersion DeactivateVersion WithdrawVersion Revoke Replace RollBack CloseTransfer RevokePrincipal RevokeToken
 		RevokeSources RemoveIDP ReportSeal RetireConsumer LapseConfirmations ReapplyWithdrawals ImportCRL ImportParentCRL RevokeCertificates
-		GatherRevocations RevokeUnrecorded RevokeTestCertificates AbandonIntents RotateGossipKey RotateACMESecret`,
+		GatherRevocations RevokeUnrecorded RevokeTestCertificates AbandonIntents RotateGossipKey RotateACMESecret RevokeVaultLogin`,
 	"it is about a key, a CA, a profile or a certificate, whose own rules apply": `CreateKey PrepareVersion ActivateVersion ResumeVersion
 		ScheduleDestroy SetPolicy ConfirmPurpose ShareKey DealKey PauseRotation ResumeRotation SkipGate WaiveConsumer ConfirmRecovery BindCACert
 		SetProfile DropProfile CrossSignRoot MoveIssuer AuthorizeImport ImportCertificates ReleaseCertificates`,
-	"it uses a role or a secret that was approved": `JoinNode EnrolConsumer AddAccount ChangeAccount RecordAuthorization RecordLogin
+	"it uses a role or a secret that was approved": `JoinNode EnrolConsumer AddAccount ChangeAccount RecordAuthorization RecordLogin RenewVaultLogin
 		RecordConfirmations RecordSamples IssueIntents RecordIssued GatherIssuance IssueCertificates ReserveUnstored OfferTestCertificates`,
 	"it stops a member or lets it continue, and adds none": `SetNodeStatus LiftSeal`,
 	"nodes do it by themselves, or it only records something": `AdvanceClock RaiseFormat Migrate MarkCheckpoint RecordCheckpoint NoteDelivered

@@ -107,6 +107,7 @@ var rowTypes = map[Table]rowType{
 	TablePersonNames:    rowsOf(func(r *lifecycle.PersonName) *uint64 { return &r.Rev }),
 	TableParentCRLs:     rowsOf(func(r *lifecycle.ParentCRL) *uint64 { return &r.Rev }),
 	TableTestSeries:     rowsOf(func(r *lifecycle.TestSeries) *uint64 { return &r.Rev }),
+	TableVaultLogins:    rowsOf(func(r *lifecycle.VaultLogin) *uint64 { return &r.Rev }),
 	TableOperations:     rowsOf(func(r *Operation) *uint64 { return &r.Rev }),
 }
 

@@ -30,7 +30,8 @@ var otherKinds = map[string]string{
 		NoteDelivered AddJoinToken JoinNode UpdateNode SetNodeRoles RecordFenced RecordSettled RecordSignatures
 		ReportTally RotateGossipKey RotateACMESecret AcknowledgeJournalLoss ArchiveHistory ReleaseArchive DeleteArchive`,
 	"concerns callers and their credentials": `AddPrincipal RevokePrincipal AddToken RevokeToken CollectTokens AddAccount
-		ChangeAccount AddIDP RemoveIDP RecordIDPKeys RecordAuthorization RevokeSources RecordLogin DropProfile`,
+		ChangeAccount AddIDP RemoveIDP RecordIDPKeys RecordAuthorization RevokeSources RecordLogin DropProfile
+		RenewVaultLogin RevokeVaultLogin`,
 	"delays or carries another command": `OpenProposal Approve RejectProposal WithdrawProposal ExecuteProposal
 		ExpireProposals BreakGlass GatherIssuance SetPolicy PauseRotation ResumeRotation WaiveConsumer`,
 	"is a note, or concerns one consumer": `ConfirmPurpose NoteWaiting WarnExpiring UpdateConsumer RetireConsumer

@@ -120,7 +120,7 @@ func (c *cluster) startServices() {
 	labels, err := est.ParseLabels([]string{issuer + "." + estProfile})
 	c.check(err)
 	c.estHandler = est.New(est.Config{Labels: labels, Ledger: l, Clock: clock, Logger: quiet, API: c.apiHandler})
-	c.vaultHandler = vault.New(vault.Config{Ledger: l, Clock: clock, Logger: quiet, API: c.apiHandler,
+	c.vaultHandler = vault.New(vault.Config{Ledger: l, Logins: inproctest.NewVaultLogins(l), Clock: clock, Logger: quiet, API: c.apiHandler,
 		Public: public.New(public.Config{Ledger: l, Clock: clock, Logger: quiet, CRLs: store})})
 }
 

@@ -43,7 +43,7 @@ func TestRoleSelectsAmongMatchingPrincipals(t *testing.T) {
 	f.setWorkload(t, "build", "ci project=22", "root")
 	f.setWorkload(t, "other", "ci project=23", "*")
 	for _, role := range []string{"", "build", "other", "not a name"} {
-		if got := f.login(t, http.StatusOK, role, jwt); got.ClientToken != loginPrefix+jwt || got.Metadata["principal"] != "build" {
+		if got := f.login(t, http.StatusOK, role, jwt); strings.Contains(got.ClientToken, jwt) || got.Metadata["principal"] != "build" {
 			t.Errorf("one match, role %q: got %+v", role, got)
 		}
 	}

@@ -54,13 +54,14 @@ func newFixtureWithoutRoles(t testing.TB, format uint64) *fixture {
 	l, logger := f.Ledger, slog.New(slog.NewTextHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	clock := l.Clock().Now
 	inner := inproctest.NewAPI(t, f.PKI, f.journal, logger)
-	f.handler = New(Config{Ledger: l, Clock: clock, Logger: logger, Deprecated: new(deprecated.Log),
+	f.handler = New(Config{Ledger: l, Logins: inproctest.NewVaultLogins(l), Clock: clock, Logger: logger, Deprecated: new(deprecated.Log),
 		Public: public.New(public.Config{Ledger: l, Clock: clock, Logger: logger, Ready: func(string) error { return f.ready }}),
 		API: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			f.inner = append(f.inner, r)
 			inner.ServeHTTP(w, r)
 		})})
 
+	check(t, f.handler.Logins.CreateSecret(t.Context())) // as a leader does when a mount exists
 	inproctest.AddSigner(t, f.PKI, "app", appToken, "*")
 	inproctest.AddSigner(t, f.PKI, "tenant", tenantToken, "tenant-*")
 	f.addProfile(t, "root-web-server", "P-256")

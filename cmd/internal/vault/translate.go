@@ -58,6 +58,10 @@ func (c *call) apiRequest(method, path string) *http.Request {
 func (c *call) callAPI(r *http.Request, out any) (err error) {
 	c.reachedAPI = true
 	c.requestID, err = inproc.Call(c.API, c.w, r, out)
+	if err == nil && c.verified != nil {
+		// A signature must not leave the node if the login was revoked meanwhile.
+		_, err = c.Logins.Expiry(c.verified)
+	}
 	return err
 }
 
@@ -136,7 +140,7 @@ func (c *call) write(status int, contentType string, body []byte) error {
 }
 
 func (c *call) fail(err error) {
-	e := transport.Failure(err)
+	e := transport.Failure(loginFailure(err))
 	if e.Code == wire.Internal && e.Status == 0 { // the inner handlers log their own
 		c.Logger.Error("serve a Vault client", "err", userinput.Redact(err.Error()))
 	}

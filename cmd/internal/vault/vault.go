@@ -2,6 +2,7 @@
 //
 // It only translates. Each request becomes requests to the handlers of the API or the public listener,
 // with the caller's credential and address, so this package authorizes nothing and stores nothing.
+// Package vaultlogin turns a login into its credential.
 // It reads mounts, profiles and algorithms from the node's state to build those requests. Beyond
 // that, it serves only CA certificates and the public keys of mounted SSH keys from the state.
 package vault
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/deprecated"
+	"github.com/chancery-project/chancery/authority/vaultlogin"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/requesttime"
@@ -29,6 +31,7 @@ type Config struct {
 	API    http.Handler
 	Public http.Handler
 	Ledger ledger.Ledger
+	Logins *vaultlogin.Service
 	Clock  func() time.Time
 	Logger *slog.Logger
 
@@ -145,8 +148,9 @@ type call struct {
 	arg    string
 
 	credential string
-	principal  string // that the login selected, if any
-	isLogin    bool   // the credential had loginPrefix
+	principal  string            // that the login selected, if any
+	isLogin    bool              // the credential had loginPrefix
+	verified   *vaultlogin.Login // nil unless the caller sent an encrypted login
 	fields     fields
 	warnings   []string
 	requestID  string
@@ -186,6 +190,10 @@ func (c *call) run() error {
 		return errNeedsTLS
 	case c.route.access == needsToken && c.credential == "":
 		return wire.Errorf(wire.Unauthenticated, "missing client token")
+	case c.route.access == needsToken && vaultlogin.IsToken(c.credential):
+		if err := c.verifyLogin(); err != nil {
+			return err
+		}
 	}
 	err := c.handle()
 	if err != nil && c.route.access == needsToken && !c.reachedAPI {

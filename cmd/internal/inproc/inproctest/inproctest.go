@@ -2,6 +2,7 @@
 package inproctest
 
 import (
+	"bytes"
 	"context"
 	"iter"
 	"log/slog"
@@ -15,7 +16,9 @@ import (
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/authority/vaultlogin"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/api"
@@ -78,6 +81,24 @@ func NewAPI(t testing.TB, p *pkitest.PKI, j *Journal, logger *slog.Logger, confi
 		change(&config)
 	}
 	return api.New(config).Handler()
+}
+
+// NewVaultLogins returns the logins of the node that l belongs to, with a fixed secret.
+func NewVaultLogins(l *ledgertest.Ledger) *vaultlogin.Service {
+	secret := bytes.Repeat([]byte{7}, 32)
+	propose := func(ctx context.Context, c command.Body) (state.Outcome, error) {
+		o, err := l.Propose(ctx, l.Command(c))
+		if err != nil {
+			return o, err
+		}
+		return o, o.Err()
+	}
+	return &vaultlogin.Service{Ledger: l, Lease: l, Clock: l.Clock().Now, Propose: propose,
+		Secrets: func() ([][]byte, error) { return [][]byte{secret}, nil },
+		CreateSecret: func(ctx context.Context) error {
+			_, err := propose(ctx, &command.RotateACMESecret{Digest: secret})
+			return err
+		}}
 }
 
 // AddSigner adds a principal that may sign with the keys that match a pattern, and its token.
