@@ -40,7 +40,7 @@ func (s *Service) RemoveNode(ctx context.Context, req Request, spec RemoveSpec) 
 		return Result{}, s.confirmRefusal(ctx, lead, err)
 	}
 	if !req.DryRun {
-		s.demoteMu.Lock()
+		s.lockForRemoval(ctx, spec)
 		defer s.demoteMu.Unlock()
 	}
 	n, err := FindNode(s.View(), spec.Node)
@@ -53,10 +53,54 @@ func (s *Service) RemoveNode(ctx context.Context, req Request, spec RemoveSpec) 
 	} else {
 		r, err = s.commitRemoval(ctx, req, spec)
 	}
-	if err != nil && !req.DryRun && s.View().Node(n.ID).QuarantineIndex != n.QuarantineIndex {
+	if req.DryRun {
+		return r, err
+	}
+	s.noteUnsignedRemoval(spec, err)
+	if err != nil && s.View().Node(n.ID).QuarantineIndex != n.QuarantineIndex {
 		return r, failedAfterQuarantine(err)
 	}
 	return r, err
+}
+
+// signatureWait is how long other removals wait for a caller to sign one that has begun.
+const signatureWait = 10 * time.Second
+
+// unsignedRemoval is a removal that has quarantined its node, and continues with the caller's next request.
+type unsignedRemoval struct {
+	node string          // RemoveSpec.Node
+	ctx  context.Context // done when the removal has ended, or after signatureWait
+	end  context.CancelFunc
+}
+
+// lockForRemoval locks demoteMu once no other removal waits for its signature. Otherwise two removals
+// could both pass their checks and quarantine their nodes, although only one can finish. The removal
+// of a compromised node does not wait, because that node is quarantined in any case.
+func (s *Service) lockForRemoval(ctx context.Context, spec RemoveSpec) {
+	for {
+		s.demoteMu.Lock()
+		other := s.unsignedRemoval
+		if other == nil || other.node == spec.Node || other.ctx.Err() != nil || spec.Compromised || ctx.Err() != nil {
+			return
+		}
+		s.demoteMu.Unlock()
+		select {
+		case <-other.ctx.Done():
+		case <-ctx.Done():
+		}
+	}
+}
+
+// noteUnsignedRemoval records whether a removal that ended with err waits for its signature. The caller
+// holds demoteMu.
+func (s *Service) noteUnsignedRemoval(spec RemoveSpec, err error) {
+	if r := s.unsignedRemoval; r != nil && r.node == spec.Node {
+		r.end()
+	}
+	if _, unsigned := errors.AsType[*SignatureNeeded](err); unsigned {
+		ctx, end := context.WithTimeout(context.Background(), signatureWait)
+		s.unsignedRemoval = &unsignedRemoval{node: spec.Node, ctx: ctx, end: end}
+	}
 }
 
 // failedAfterQuarantine converts the error of a removal that has already changed the node's status.
@@ -83,10 +127,15 @@ func (s *Service) prepareRemoval(ctx context.Context, req Request, n *lifecycle.
 		return err
 	}
 	if err := s.checkQuorumWithout(ctx, n); err != nil {
-		if !spec.Compromised || req.DryRun {
+		switch {
+		case req.DryRun:
 			return err
+		case spec.Compromised:
+			return s.quarantineInstead(ctx, req, n, spec.Reason, err)
+		case n.Status == lifecycle.Quarantined && n.DrainedUntil == 0: // perhaps by this removal's unsigned request
+			return onlyQuarantined(n, err)
 		}
-		return s.quarantineInstead(ctx, req, n, spec.Reason, err)
+		return err
 	}
 	if !spec.Lost && !spec.Compromised {
 		if err := s.checkLastCopies(s.View(), n); err != nil {

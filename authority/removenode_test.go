@@ -141,6 +141,27 @@ func TestTwoRemovalsAtOnce(t *testing.T) {
 	}
 }
 
+func TestRemovalWaitsForAnotherOnesSignature(t *testing.T) {
+	f := buildVoters(t, "n1", "node2", "node3", "node4")
+	first := as("admin")
+	first.OffersSignature = true
+	_, err := f.service.RemoveNode(ctx, first, authority.RemoveSpec{Node: "node3", Patience: time.Minute})
+	if _, unsigned := errors.AsType[*authority.SignatureNeeded](err); !unsigned {
+		t.Fatalf("got %v, want a request for a signature", err)
+	}
+	f.isDown = func(name string) bool { return name == "node2" }
+	second := make(chan error, 1)
+	go func() { second <- f.remove(authority.RemoveSpec{Node: "node4"}) }()
+	time.Sleep(50 * time.Millisecond) // lets a removal that does not wait go first
+	if err := f.remove(authority.RemoveSpec{Node: "node3"}); err != nil {
+		t.Error(err)
+	}
+	code(t, <-second, string(state.NotReady))
+	if f.status("node4") != lifecycle.Member {
+		t.Errorf("the refused removal left node4 %s", f.status("node4"))
+	}
+}
+
 func TestRemovalKeepsTheLastCopy(t *testing.T) {
 	f := buildVoters(t, "n1", "node2", "node3")
 	only := spec("only")

@@ -80,7 +80,8 @@ type Service struct {
 
 	// demoteMu is held during a demotion, removal or replacement, so that each checks the quorum and the
 	// keys that the previous one left. It is held by reconcileVote, so that it does not restore a vote between the two steps of a demotion.
-	demoteMu sync.Mutex
+	demoteMu        sync.Mutex
+	unsignedRemoval *unsignedRemoval // the latest, or nil; guarded by demoteMu
 
 	upgradeMu sync.Mutex // held by NextFormatRaise, so that concurrent requests read each event once
 	upgrade   upgradeWatch
