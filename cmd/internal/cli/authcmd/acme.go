@@ -57,7 +57,8 @@ func newCmdACMERotateSecret() *cmdutil.Command {
 			Nodes use this secret to detect forged ACME nonces, orders and external account
 			bindings. By default, nodes accept the previous secret for up to a week. If a node was
 			compromised, add --at-once to reject the previous secret immediately. Existing accounts
-			and certificates keep working.`,
+			and certificates keep working. The secret also encrypts the logins of Vault's clients, so
+			they must log in again after --at-once.`,
 		Examples: []string{"chancery acme rotate-secret --at-once"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("at-once", "reject the old secret now, which invalidates pending orders and unused account bindings"),

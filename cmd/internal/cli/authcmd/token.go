@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/vaultlogin"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
@@ -88,7 +89,10 @@ func runTokenRevoke(s *cmdutil.Session) error {
 	if s.IsSet("person") {
 		return revokePerson(s, s.String("person"))
 	}
-	id := userinput.TokenID(strings.TrimPrefix(s.Arg(0), "chylogin_")) // a Vault login wraps its token
+	if vaultlogin.IsToken(s.Arg(0)) {
+		return cmdutil.Usagef("this is a Vault login, and not an API token: to revoke it, set VAULT_TOKEN to it and run vault token revoke -self")
+	}
+	id := userinput.TokenID(strings.TrimPrefix(s.Arg(0), "chylogin_")) // a plain Vault login wraps its token
 	s.Object = id                                                      // the argument may be the secret
 	return revokeCredential(s, cmdutil.WithArg((*client.Client).RevokeToken, id), lifecycle.FromToken.Of(id))
 }
