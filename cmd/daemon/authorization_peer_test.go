@@ -108,6 +108,10 @@ func (f *peerFixture) matrix() matrix {
 	}
 	now, digest, nonce := f.n1.service.Now, sha256Of(nil), strings.Repeat("0", 32)
 	strictKID := func(n authzNode) string { return f.view().Instance("strict", 1, n.id()).KID }
+	vaultLogin := func(id byte) command.VaultLogin {
+		return command.VaultLogin{Principal: f.view().Key("pending").Created.By, ID: append(make([]byte, command.VaultLoginIDBytes-1), id),
+			FirstExpiry: now().Add(lifecycle.VaultLoginTTL)}
+	}
 
 	table := []peerRow{
 		// A quarantined node keeps replicating, and reports what it has done or lost.
@@ -138,6 +142,13 @@ func (f *peerFixture) matrix() matrix {
 		{verb: "report-seal", want: members, otherName: true, request: func(t *testing.T, s subject) string { return toJSON(t, sealOf(s.name.id())) }},
 		{verb: "record-login", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.RecordLogin{Node: s.name.id(), Person: "ci/carol@example.test", PersonSub: "ci/sub/00u1"})
+		}},
+		{verb: "create-acme-secret", want: members, request: literal(`{}`)},
+		{verb: "renew-vault-login", want: members, request: func(t *testing.T, _ subject) string {
+			return toJSON(t, command.RenewVaultLogin{Login: vaultLogin(1)})
+		}},
+		{verb: "revoke-vault-login", want: members, request: func(t *testing.T, _ subject) string {
+			return toJSON(t, command.RevokeVaultLogin{Login: vaultLogin(2)})
 		}},
 		{verb: "record-samples", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.RecordSamples{Node: s.name.id(), Samples: []command.Sample{{KID: strings.Repeat("A", 43), Signature: []byte{1}}}})

@@ -8,7 +8,7 @@ import (
 // Both patterns capture the part that is not secret. They also match a token that an error message
 // has truncated, but not their own replacement.
 var (
-	chanceryToken = regexp.MustCompile(`(chy(?:session)?_[0-9a-f]{16}_|chy_enrol_|chyjoin_)[\w-]{12,}`)
+	chanceryToken = regexp.MustCompile(`(chy(?:session)?_[0-9a-f]{16}_|chy_enrol_|chyjoin_|chylogin_v2\.)[\w-]{12,}`)
 	signedJWT     = regexp.MustCompile(`(eyJ[\w-]+\.eyJ[\w-]+\.)[\w-]{12,}`)
 	tokenID       = regexp.MustCompile(`^\s*chy(?:session)?_([0-9a-f]{16})_`)
 )
@@ -16,7 +16,7 @@ var (
 // slackURL captures the part of a Slack webhook's URL that is not secret.
 var slackURL = regexp.MustCompile(`(hooks\.slack(?:-gov)?\.com/)[\w/-]+`)
 
-// HasToken reports whether s contains the secret of an API, session, enrolment or join token.
+// HasToken reports whether s contains the secret of an API, session, enrolment or join token, or a Vault login.
 func HasToken(s string) bool { return strings.Contains(s, "chy") && chanceryToken.MatchString(s) }
 
 // HasSlackURL reports whether s contains the URL of a Slack webhook.
