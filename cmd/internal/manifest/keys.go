@@ -247,7 +247,7 @@ func (p *planner) setMetadata(table Table, name string, have Key, want Metadata)
 	if len(have.Labels) > 0 && len(want.Labels) == 0 {
 		p.addf(c.path().with("labels"), "a key that has labels must keep at least one")
 	}
-	c.before = have.Metadata
+	c.before, c.body = have.Metadata, translate.SetPolicy(name, want.request(""))
 	c.basedOn = client.BasedOn(&wire.Policy{Key: name, Policy: have.Policy, Owner: have.Owner, BusinessReason: have.Reason, Labels: have.Labels})
 	c.reload = func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
 		policy, err := conn.Policy(ctx, name, opts...)
