@@ -14,6 +14,9 @@ import (
 // signed, checked and executed like any proposal, so a leader can neither add a change nor alter one. The
 // set's intent has the lines of every change, and never changes after the set is opened.
 
+// maxSetIntentBytes keeps the row of a change set well below the largest row that a snapshot can hold.
+const maxSetIntentBytes = 2 << 20
+
 func init() {
 	entries[command.KindOpenChangeSet] = &entry[*command.OpenChangeSet]{
 		apply:        (*tx).openChangeSet,
@@ -30,6 +33,7 @@ func (x *tx) openChangeSet(c *command.OpenChangeSet) Outcome {
 	set := x.newProposal(c.ID, c.Reason, c.ExpiresAt)
 	set.PlanKind, set.Parts = uint16(c.Kind()), c.Parts
 	set.Intent = []string{"command: " + c.Kind().String()}
+	set.Removal = len(c.Later) == 0
 	changed := map[string]bool{} // subjects of the changes so far
 	for i, id := range c.Parts {
 		part, o := x.findOpenProposal(id)
@@ -46,6 +50,7 @@ func (x *tx) openChangeSet(c *command.OpenChangeSet) Outcome {
 		addRules(&set, x.rulesOf(body))
 		addChange(&set, i+1, part.Intent)
 		changed[part.Subject] = true
+		set.Removal = set.Removal && part.Removal
 
 		adopted := *part
 		adopted.Set, adopted.ExpiresAt = set.ID, set.ExpiresAt
@@ -61,6 +66,9 @@ func (x *tx) openChangeSet(c *command.OpenChangeSet) Outcome {
 			return refuse(Invalid, c.ID, "%v", err)
 		}
 		x.addLaterChange(&set, body, changed)
+	}
+	if size := len(command.Marshal(set.Intent)); size > maxSetIntentBytes {
+		return refuse(LimitReached, c.ID, "the description of these changes has %d bytes, and the limit is %d: apply the file in several parts", size, maxSetIntentBytes)
 	}
 	rule := combineRules(rulePointers(set.Rules))
 	if rule == nil {

@@ -146,3 +146,26 @@ func TestEmptyLaterChangesDoNotStopANode(t *testing.T) {
 	}
 	f.ok(f.openingSet(newSigners(1), later...))
 }
+
+func TestChangeSetFitsIntoASnapshot(t *testing.T) {
+	f := underGrantRules(t, command.MaxFormat)
+	var parts []command.Body
+	for i := range 2000 {
+		part := serviceWith(fmt.Sprintf("n%d", i), lifecycle.Signer)
+		for k := range 16 {
+			part.Principal.Certs = append(part.Principal.Certs, fmt.Sprintf("%060x%04x", i, k))
+		}
+		parts = append(parts, part)
+	}
+	f.no(state.LimitReached, f.openingSet(parts))
+}
+
+func TestChangeSetOfRemovalsIgnoresTheLimit(t *testing.T) {
+	f := underGrantRules(t, command.MaxFormat)
+	for n, body := range newSigners(command.MaxOpenOfOne) {
+		f.ok(f.opening(100+n, body))
+	}
+	removal := approver("alice", ed25519Key("alice"))
+	removal.Replace, removal.Principal.Grants = true, nil
+	f.ok(f.openingSet([]command.Body{removal}))
+}
