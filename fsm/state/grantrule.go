@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -39,6 +40,26 @@ func (x *tx) clusterChangeRule(changes bool) *lifecycle.ApprovalRule {
 		return nil
 	}
 	return x.clusterRule(lifecycle.ApproveCluster)
+}
+
+// onlyWithdrawsSettings reports whether next equals the current settings, apart from Vault mounts and backup
+// recipients that it removes. The kit's recipient must stay, or a restore would become impossible.
+func (x *tx) onlyWithdrawsSettings(next lifecycle.Settings) bool {
+	cluster := x.Cluster()
+	old := cluster.Settings
+	if !missing(next.VaultMounts, old.VaultMounts) {
+		next.VaultMounts = old.VaultMounts
+	}
+	if old.Backup != nil && next.Backup != nil && !missing(next.Backup.Recipients, old.Backup.Recipients) {
+		kit := cluster.Kit
+		dropsKit := kit != nil && slices.Contains(old.Backup.Recipients, kit.BackupRecipient) && !slices.Contains(next.Backup.Recipients, kit.BackupRecipient)
+		if !dropsKit {
+			backup := *next.Backup
+			backup.Recipients = old.Backup.Recipients
+			next.Backup = &backup
+		}
+	}
+	return bytes.Equal(command.Marshal(&old), command.Marshal(&next))
 }
 
 // promotionRule exempts the votes that the cluster assigns by itself, because a join token promised them.
