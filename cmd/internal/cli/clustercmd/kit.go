@@ -183,7 +183,10 @@ func setRecoveryAdmin(s *cmdutil.Session, conn *client.Client, former, next *lif
 			break
 		}
 	}
-	name, changes := planRecoveryAdmin(principals, former, next)
+	name, changes, err := planRecoveryAdmin(principals, former, next)
+	if err != nil {
+		return "", err
+	}
 	for _, change := range changes {
 		change.Comment = kitComment(s)
 		if err := operation.ChangeError(conn.AddPrincipal(s.Ctx, change, kitChangeOptions(s)...)); err != nil {
@@ -194,7 +197,7 @@ func setRecoveryAdmin(s *cmdutil.Session, conn *client.Client, former, next *lif
 }
 
 // planRecoveryAdmin returns the name of the next kit's admin, and the changes for setRecoveryAdmin.
-func planRecoveryAdmin(principals []wire.Principal, former, next *lifecycle.Kit) (name string, changes []wire.AddPrincipal) {
+func planRecoveryAdmin(principals []wire.Principal, former, next *lifecycle.Kit) (name string, changes []wire.AddPrincipal, err error) {
 	holder := func(k *lifecycle.Kit) *wire.Principal {
 		for i, p := range principals {
 			if k != nil && p.RevokedAt == 0 && slices.Contains(p.Certs, k.RecoveryKeySHA256) {
@@ -209,7 +212,9 @@ func planRecoveryAdmin(principals []wire.Principal, former, next *lifecycle.Kit)
 	case current != nil:
 		name = current.Name
 		if !slices.Contains(current.Roles, adminOfAllKeys) {
-			changes = append(changes, wire.AddPrincipal{Name: name, Roles: roles, Add: true})
+			// Anyone who can edit a principal can register the hash of this public key.
+			return "", nil, fmt.Errorf("the principal %[1]s has the kit's recovery key, but is not an admin of all keys: check it with chancery principal show %[1]s, "+
+				"then run chancery principal grant %[1]s --role admin if it is the kit's, or else chancery principal revoke %[1]s", name)
 		}
 	case previous != nil && slices.Contains(previous.Roles, adminOfAllKeys):
 		name = previous.Name
@@ -221,7 +226,7 @@ func planRecoveryAdmin(principals []wire.Principal, former, next *lifecycle.Kit)
 	if previous != nil && former.RecoveryKeySHA256 != next.RecoveryKeySHA256 {
 		changes = append(changes, wire.AddPrincipal{Name: previous.Name, Certs: []string{former.RecoveryKeySHA256}, Take: true})
 	}
-	return name, changes
+	return name, changes, nil
 }
 
 // unusedRecoveryName returns the first of recovery, recovery2 and so on that no principal has had.
