@@ -107,7 +107,7 @@ func hasStoredSigningKey(s *cmdutil.Session) bool {
 
 // revokeLogin revokes the caller's token, unless it is not a login: a service may depend on it.
 func revokeLogin(s *cmdutil.Session, c *client.Client, id, file string) error {
-	tokens, err := c.Tokens(s.Ctx)
+	tokens, err := c.Tokens(s.Ctx, client.Page(1, id))
 	if err != nil {
 		return err
 	}
