@@ -35,11 +35,14 @@ func TestSeparateVolume(t *testing.T) {
 	hostDisk.device = func(path string) (uint64, bool) {
 		return map[string]uint64{dataDir: 1, dir: 2, "/etc/hosts": 2}[path], true
 	}
+	partition := fakeFileSystems(false, "", dir)
+	partition.remote = func(string) bool { return false }
 	for name, c := range map[string]struct {
 		fileSystems fileSystems
 		want        bool
 	}{
 		"a mounted volume":            {fakeFileSystems(false, "", dir), true},
+		"another partition":           {partition, false},
 		"one disk":                    {fakeFileSystems(false, ""), false},
 		"the system's disk":           {fakeFileSystems(false, "", dataDir), false},
 		"the system's /var":           {fakeFileSystems(false, "", dataDir, "/var"), false},

@@ -10,10 +10,12 @@ import (
 type fileSystems struct {
 	device      func(path string) (id uint64, ok bool)
 	temporary   func(path string) bool // in memory, or a container's writable layer
+	remote      func(path string) bool // served by another machine
+	mountPoint  func(path string) bool
 	inContainer func() bool
 }
 
-var hostFileSystems = fileSystems{device: deviceOf, temporary: onTemporaryFileSystem, inContainer: inContainer}
+var hostFileSystems = fileSystems{device: deviceOf, temporary: onTemporaryFileSystem, remote: onRemoteFileSystem, mountPoint: isMountPoint, inContainer: inContainer}
 
 func deviceOf(path string) (id uint64, ok bool) {
 	info, err := os.Stat(path)
@@ -50,8 +52,12 @@ func (f fileSystems) lastsAsLongAs(dir, dataDir string) bool {
 
 // isSeparateVolume reports whether dir is on a volume that holds neither dataDir nor the operating
 // system. Container runtimes mount /etc/hosts from the host's disk, which also has their local volumes.
+// Outside a container, a volume is usually another partition of the same machine, so it must be remote.
 func (f fileSystems) isSeparateVolume(dir, dataDir string) bool {
 	if _, ok := f.device(dir); !ok || f.temporary(dir) {
+		return false
+	}
+	if !f.inContainer() && !f.remote(dir) {
 		return false
 	}
 	return !slices.ContainsFunc([]string{dataDir, "/", "/var", "/etc/hosts"}, func(own string) bool { return f.same(dir, own) })

@@ -123,7 +123,9 @@ func (g *defaultGuard) prepare(dir string) error {
 	} else if err != nil {
 		return err
 	}
-	if !g.fileSystems.lastsAsLongAs(onFileSystem, g.dataDir) {
+	// If only data_dir is mounted, its parent is at best an anonymous volume, which goes with the container.
+	besideOnlyVolume := create && g.fileSystems.inContainer() && g.fileSystems.mountPoint(g.dataDir)
+	if besideOnlyVolume || !g.fileSystems.lastsAsLongAs(onFileSystem, g.dataDir) {
 		return fmt.Errorf("%s is not on persistent storage", dir)
 	}
 	if !create {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +29,8 @@ func fakeFileSystems(container bool, temporary string, mounts ...string) fileSys
 			return 0, path != "/missing"
 		},
 		temporary:   func(path string) bool { return temporary != "" && under(path, temporary) },
+		remote:      func(string) bool { return true },
+		mountPoint:  func(path string) bool { return slices.Contains(mounts, path) },
 		inContainer: func() bool { return container },
 	}
 }
@@ -47,6 +50,7 @@ func TestDefaultGuardDirectory(t *testing.T) {
 		{name: "a container with a volume for it", dataDir: "chancery/data", existing: "chancery-guard", mounts: []string{"chancery-guard", "chancery"}, container: true, want: "chancery-guard"},
 		{name: "a container without", dataDir: "chancery/data", existing: "chancery-guard", mounts: []string{"chancery"}, container: true, want: "chancery/data-guard"},
 		{name: "a container that mounts only data_dir", dataDir: "chancery/data", mounts: []string{"chancery/data"}, container: true},
+		{name: "data_dir inside an anonymous volume", dataDir: "chancery/data", mounts: []string{"chancery", "chancery/data"}, container: true},
 		{name: "tmpfs", dataDir: "chancery/data", existing: "chancery-guard", mounts: []string{"chancery-guard"}, temporary: "chancery-guard", want: "chancery/data-guard"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
