@@ -26,7 +26,7 @@ func TestRemovingABackupRecipientNeedsNoApproval(t *testing.T) {
 	}
 	first := withBackup(&lifecycle.Backup{Recipients: []string{kept, leaked}})
 	f.ok(f.opening(1, first))
-	f.approvedBy(1, approverNames[0], approverNames[1])
+	f.approvedBy(1, "bob")
 	f.ok(f.execution(1, first))
 
 	f.no(state.ApprovalRequired, withBackup(nil))
