@@ -81,6 +81,7 @@ func (t *LeaderTasks) RunDue(ctx context.Context, v *state.View) time.Duration {
 	if known := FormatKnown(v); known > v.Cluster().Format {
 		next = min(next, t.raiseFormat(ctx, v, known, now))
 	}
+	t.requireSignatures(ctx, v, now)
 	next = min(t.endDrains(ctx, v, now, next), t.acme.run(ctx, s, v, now))
 	next = t.gossip.run(ctx, s, v, now, next)
 	if look := t.votes.run(ctx, s, v, now); look > 0 {
@@ -96,5 +97,15 @@ func (t *LeaderTasks) expire(ctx context.Context, ids []string) {
 	slices.Sort(ids)
 	if _, err := t.service.proposeAs(ctx, systemActor, &command.ExpireProposals{IDs: ids}); err != nil && ctx.Err() == nil {
 		t.service.log.Warn("end proposals that are too old", "proposals", ids, "err", err)
+	}
+}
+
+// requireSignatures switches an upgraded cluster to signed_changes=required when that is due.
+func (t *LeaderTasks) requireSignatures(ctx context.Context, v *state.View, now lifecycle.Instant) {
+	if pending := v.PendingSwitch(now); pending == nil || !pending.Due(now) {
+		return
+	}
+	if _, err := t.service.proposeAs(ctx, systemActor, &command.RequireSignatures{}); err != nil && ctx.Err() == nil {
+		t.service.log.Warn("switch to signed_changes=required", "err", err)
 	}
 }

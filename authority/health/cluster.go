@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -255,30 +254,6 @@ func (p *problems) quorum() {
 			hint = "chancery node promote " + spare[0]
 		}
 		p.add(warning, codeNoSpareVoter, "", hint, "the cluster has 2 voters and needs both: losing one stops all changes")
-	}
-}
-
-// votersNeedAdmin reports the changes of voters that the leader makes by itself only under
-// signed_changes=optional.
-func (p *problems) votersNeedAdmin() {
-	c := p.View.Cluster()
-	if !c.Settings.RequiresSignatures() || p.Leader == "" || p.Known.Nodes == nil {
-		return
-	}
-	responds := func(n *lifecycle.Node) bool {
-		h, heard := p.Known.Nodes[n.ID]
-		return heard && h.State != unreachable
-	}
-	spares := slices.DeleteFunc(p.Members(), func(n *lifecycle.Node) bool {
-		return n.Vote != lifecycle.VoteSpare || n.Status != lifecycle.Member || !responds(n)
-	})
-	for _, n := range p.Members() {
-		silence := time.UnixMilli(int64(p.Now)).Sub(p.Known.Nodes[n.ID].HeardAt)
-		if n.Voter && !responds(n) && len(spares) > 0 && n.DrainedUntil == 0 && silence >= ledger.MaxVoterSilence {
-			p.add(warning, codeVotersNeedAdmin, n.Name, "chancery node promote "+spares[0].Name+" --voter, then chancery node remove "+n.Name,
-				"voter %s does not respond, and the spare %s replaces it only with an admin's signature", n.Name, spares[0].Name)
-			spares = spares[1:]
-		}
 	}
 }
 

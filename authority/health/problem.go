@@ -70,7 +70,7 @@ const (
 	codeNoQuorum            Code = "no_quorum"
 	codeNoLeader            Code = "no_leader"
 	codeNoSpareVoter        Code = "no_spare_voter"
-	codeVotersNeedAdmin     Code = "voters_need_admin"
+	codeChangesUnsigned     Code = "changes_unsigned"
 	codeTimingTooShort      Code = "timing_too_short"
 	codeRecoveryUnconfirmed Code = "recovery_unconfirmed"
 	codeFenceOpen           Code = "fence_open"

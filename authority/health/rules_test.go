@@ -170,9 +170,8 @@ var ruleCases = []ruleCase{
 	{"no_spare_voter", warns(cluster, "", "since the recovery one node has a vote"), func(w *world) { w.beginEpoch(false) }},
 	{"no_spare_voter", nil, func(w *world) { w.promote(1, 2) }},
 	{"no_spare_voter", nil, func(w *world) { w.promote(1); w.remove(1) }},
-	{"voters_need_admin", warns(cluster, "node2", "chancery node promote node3 --voter, then chancery node remove node2"), silenceVoter(16*time.Minute, true)},
-	{"voters_need_admin", nil, silenceVoter(14*time.Minute, true)},
-	{"voters_need_admin", nil, silenceVoter(time.Hour, false)},
+	{"changes_unsigned", warns(cluster, "", "chancery cluster set signed_changes=required"), upgraded("")},
+	{"changes_unsigned", nil, upgraded(lifecycle.SignaturesOptional)},
 	{"timing_too_short", warns(cluster, "node2", "timing=wan"), roundTrip(lifecycle.TimingLocal, 80*time.Millisecond)},
 	{"timing_too_short", warns(cluster, "node2", "a nearer node"), roundTrip(lifecycle.TimingWAN, 400*time.Millisecond)},
 	{"timing_too_short", nil, roundTrip("", time.Millisecond)},
@@ -654,18 +653,6 @@ func proposeReport(more ...command.Body) func(*world) {
 	}
 }
 
-// silenceVoter makes node3 a spare, and node2 a voter that has not responded for d.
-func silenceVoter(d time.Duration, signedChanges bool) func(*world) {
-	return func(w *world) {
-		w.promote(1)
-		w.do(&command.SetNodeRoles{ID: w.nodes[2], Signer: true, Vote: lifecycle.VoteSpare})
-		if signedChanges {
-			w.RequireSignatures(w.t)
-		}
-		w.node2.State, w.node2.HeardAt = "unreachable", w.Clock().Now().Add(-d)
-	}
-}
-
 func clientCertificate(lifetime, left time.Duration) func(*world) {
 	return func(w *world) {
 		end := w.Clock().Now().Add(left)
@@ -703,5 +690,17 @@ func replaceCorp(ago time.Duration) func(*world) {
 			w.do(&command.ActivateVersion{Key: "corp", Version: 2})
 		}
 		w.pass(ago)
+	}
+}
+
+// upgraded replaces the cluster with one that began in format 9, with the given value of signed_changes.
+func upgraded(choice lifecycle.SignedChanges) func(*world) {
+	return func(w *world) {
+		w.Ledger = ledgertest.New(w.t)
+		w.nodes = ledgertest.GenesisIn(w.t, w.Ledger, command.Format9, "node1")
+		w.status.Self, w.status.Leader = w.nodes[0], w.nodes[0]
+		settings := w.View().Cluster().Settings
+		settings.SignedChanges = choice
+		w.do(&command.SetSettings{Settings: settings}, &command.RaiseFormat{Format: command.Format10})
 	}
 }

@@ -3,7 +3,8 @@ package lifecycle
 import "fmt"
 
 // SignedChanges is the setting that decides whether Apply trusts the leader about who requested a
-// change. The zero value means SignaturesOptional.
+// change. The zero value acts as SignaturesOptional, and means that no admin of an upgraded cluster
+// has chosen yet.
 type SignedChanges string
 
 // The values of the setting signed_changes.

@@ -103,7 +103,7 @@ var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersio
 	TableCertificates, TableCertDERs, TableRevoked, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
 	TableCertSeries, TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableWithdrawals, TableRecorded,
 	TableImportedCerts, TableImportedKeys, TableImportBatches,
-	TableImportedKIDs, TableParentCRLs, TableRevokedSources, TablePersonNames, TableSamples, TableTestSeries, TableVaultLogins, TableAccountUse, TableArchives, TableArchiveBlocks, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
+	TableSigningHistory, TableImportedKIDs, TableParentCRLs, TableRevokedSources, TablePersonNames, TableSamples, TableTestSeries, TableVaultLogins, TableAccountUse, TableArchives, TableArchiveBlocks, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
 
 // Hot reports whether the table's rows are also kept decoded in memory.
 func (t Table) Hot() bool {

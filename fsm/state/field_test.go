@@ -59,7 +59,7 @@ var fieldTable = []struct {
 	{command.RowRef{}, onlyNarrows, "Table Key Rev"},
 
 	// Apply refuses Init once the cluster exists.
-	{command.Init{}, derivedField, "ClusterID Name Node Admin Settings Format Kit"},
+	{command.Init{}, derivedField, "ClusterID Name Node Admin Settings Format Kit JoinTokens"},
 	{lifecycle.Kit{}, derivedField, "RecoveryKeySHA256 BackupRecipient EscrowKeySHA256 RootKeySHA256 EscrowKey"},
 	{command.NodeRecord{}, derivedField, "ID Name Incarnation Addrs CACert MaxFormat Version Driver"},
 	{lifecycle.Addrs{}, derivedField, "Node API Public Gossip"},

@@ -13,7 +13,7 @@ type hot struct {
 }
 
 // maxHot is how many hot tables there may be.
-const maxHot = 35
+const maxHot = 36
 
 // hotPlace is the position of a table in hot. Cold tables have none.
 var hotPlace = func() map[Table]int {

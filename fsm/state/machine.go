@@ -203,6 +203,7 @@ func execute(x *tx, cmd *command.Command) Outcome {
 	if o := x.checkApprovalRules(cmd.Body); !o.OK() {
 		return o
 	}
+	x.recordSigning(cmd.Body)
 	before := rows{x.freeze()}
 	o := declared(cmd.Body).handle(x, cmd.Body)
 	if !o.OK() {

@@ -95,6 +95,7 @@ var rowTypes = map[Table]rowType{
 	TableConsumers:      rowsOf(func(r *lifecycle.Consumer) *uint64 { return &r.Rev }),
 	TableConfirmations:  rowsOf(func(r *lifecycle.Confirmation) *uint64 { return &r.Rev }),
 	TableDeliveries:     rowsOf(func(r *lifecycle.Delivery) *uint64 { return &r.Rev }),
+	TableSigningHistory: rowsOf(func(r *lifecycle.SigningHistory) *uint64 { return &r.Rev }),
 	TableIssuers:        rowsOf(func(r *lifecycle.Issuer) *uint64 { return &r.Rev }),
 	TableCACerts:        rowsOf(func(r *lifecycle.CACert) *uint64 { return &r.Rev }),
 	TableProfiles:       rowsOf(func(r *lifecycle.Profile) *uint64 { return &r.Rev }),

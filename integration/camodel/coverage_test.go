@@ -26,7 +26,7 @@ var modelledKinds = strings.Fields(`
 
 // otherKinds are the remaining commands, by the reason why the model needs no operation for them.
 var otherKinds = map[string]string{
-	"concerns the cluster or its log": `Init AdvanceClock MarkCheckpoint RecordCheckpoint SetSettings Migrate
+	"concerns the cluster or its log": `Init AdvanceClock MarkCheckpoint RecordCheckpoint SetSettings Migrate RequireSignatures
 		NoteDelivered AddJoinToken JoinNode UpdateNode SetNodeRoles RecordFenced RecordSettled RecordSignatures
 		ReportTally RotateGossipKey RotateACMESecret AcknowledgeJournalLoss ArchiveHistory ReleaseArchive DeleteArchive`,
 	"concerns callers and their credentials": `AddPrincipal RevokePrincipal AddToken RevokeToken CollectTokens AddAccount
