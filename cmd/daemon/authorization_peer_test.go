@@ -143,11 +143,11 @@ func (f *peerFixture) matrix() matrix {
 		{verb: "record-login", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.RecordLogin{Node: s.name.id(), Person: "ci/carol@example.test", PersonSub: "ci/sub/00u1"})
 		}},
-		{verb: "create-acme-secret", want: members, request: literal(`{}`)},
-		{verb: "renew-vault-login", want: members, request: func(t *testing.T, _ subject) string {
+		{verb: "create-acme-secret", want: trusted, request: literal(`{}`)},
+		{verb: "renew-vault-login", want: trusted, request: func(t *testing.T, _ subject) string {
 			return toJSON(t, command.RenewVaultLogin{Login: vaultLogin(1)})
 		}},
-		{verb: "revoke-vault-login", want: members, request: func(t *testing.T, _ subject) string {
+		{verb: "revoke-vault-login", want: trusted, request: func(t *testing.T, _ subject) string {
 			return toJSON(t, command.RevokeVaultLogin{Login: vaultLogin(2)})
 		}},
 		{verb: "record-samples", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
