@@ -60,6 +60,8 @@ var fieldTable = []struct {
 
 	// Apply refuses Init once the cluster exists.
 	{command.Init{}, derivedField, "ClusterID Name Node Admin Settings Format Kit JoinTokens"},
+	{command.AddJoinToken{}, derivedField, "ID MACKey PublicKey ExpiresAt Place"}, // otherwise signed by the caller
+	{lifecycle.Place{}, derivedField, "Replaces Adopts Signer Vote"},
 	{lifecycle.Kit{}, derivedField, "RecoveryKeySHA256 BackupRecipient EscrowKeySHA256 RootKeySHA256 EscrowKey"},
 	{command.NodeRecord{}, derivedField, "ID Name Incarnation Addrs CACert MaxFormat Version Driver"},
 	{lifecycle.Addrs{}, derivedField, "Node API Public Gossip"},
@@ -169,7 +171,7 @@ var fieldTable = []struct {
 
 	// Proposals.
 	{command.OpenProposal{}, callerSigned, "Plan"},
-	{command.OpenProposal{}, falseDescription, "ID Reason ExpiresAt"},
+	{command.OpenProposal{}, falseDescription, "ID Reason ExpiresAt Part"},
 	{command.Plan{}, callerSigned, "Kind Body"},
 	{command.Approve{}, callerSigned, "Proposal Signature"},
 	{command.RejectProposal{}, onlyNarrows, "Proposal"},

@@ -26,8 +26,8 @@ var exemptKinds = map[string]string{
 	"it uses a role or a secret that was approved": `JoinNode EnrolConsumer AddAccount ChangeAccount RecordAuthorization RecordLogin RenewVaultLogin
 		RecordConfirmations RecordSamples IssueIntents RecordIssued GatherIssuance IssueCertificates ReserveUnstored OfferTestCertificates`,
 	"it stops a member or lets it continue, and adds none": `SetNodeStatus LiftSeal`,
-	"nodes do it by themselves, or it only records something": `AdvanceClock RaiseFormat Migrate MarkCheckpoint RecordCheckpoint NoteDelivered
-		UpdateNode PlanInstances BindInstance ReportCondition PublishVersion AdmitInstance BeginErasure ConfirmErased AnnounceTransportKey
+	"nodes do it by themselves, or it only records something": `AdvanceClock RaiseFormat Migrate RequireSignatures MarkCheckpoint RecordCheckpoint NoteDelivered
+		UpdateNode PlanInstances BindInstance ReportCondition PublishVersion AdmitInstance BeginErasure ConfirmErased AnnounceTransportKey RegisterTransportKey
 		ConfirmCleanup RecordIDPKeys RecordFenced RecordSettled RecordSignatures ReportTally NoteWaiting RecordLostVersions PruneRevoked
 		WarnExpiring AllocateCRL BindResponder AnnounceResponder AcknowledgeJournalLoss ArchiveHistory ReleaseArchive DeleteArchive CollectTokens`,
 	"no cluster exists that could approve it": `Init BeginEpoch`,
@@ -165,15 +165,15 @@ func TestLifetimeOfSecretBeginsWithApproval(t *testing.T) {
 	if f.l.View().Token(token.ID) != nil || f.l.View().JoinToken(join.ID) != nil {
 		t.Fatal("a secret works before its approval")
 	}
-	f.l.Clock().Advance(5 * time.Hour)
+	f.l.Clock().Advance(90 * time.Minute) // longer than their lifetime, and within state.ClockWindow
 	f.approvedBy(1, "alice")
 	f.approvedBy(2, "bob")
 	f.ok(f.execution(1, token))
 	f.ok(f.execution(2, join))
-	if got := f.l.View().Token(token.ID); got.Unsigned || got.ExpiresAt != token.ExpiresAt.Add(5*lifecycle.Hour) {
+	if got := f.l.View().Token(token.ID); got.Unsigned || got.ExpiresAt != token.ExpiresAt.Add(90*lifecycle.Minute) {
 		t.Errorf("the approved token is %+v", got)
 	}
-	if got := f.l.View().JoinToken(join.ID); got.ExpiresAt != join.ExpiresAt.Add(5*lifecycle.Hour) {
+	if got := f.l.View().JoinToken(join.ID); got.ExpiresAt != join.ExpiresAt.Add(90*lifecycle.Minute) {
 		t.Errorf("the approved join token expires at %s", got.ExpiresAt)
 	}
 }
