@@ -57,7 +57,7 @@ func (f *liarFixture) checkForgedEntries(t *testing.T) {
 	enrolledHash := sha256.Sum256([]byte("also chosen by the node"))
 	enrolment := &command.EnrolConsumer{Consumer: "keyed", Spent: f.view().Consumer("keyed").EnrolHash, TokenID: "fedcba9876543210", TokenHash: enrolledHash[:], ExpiresAt: now.Add(lifecycle.Day)}
 	expired := entry("deploy", short, shortKey, ownToken())
-	expired.Header.At = short.ExpiresAt
+	expired.Header.At = short.ExpiresAt // CheckSignatures takes this for the cluster's time
 
 	for name, test := range map[string]struct {
 		cmd  *command.Command
@@ -73,7 +73,7 @@ func (f *liarFixture) checkForgedEntries(t *testing.T) {
 		"enrol with the node's key": {entry("keyed", nil, liarKey, enrolment), state.SignatureRequired},
 		"enrol with a token's key":  {entry("deploy", valid, validKey, enrolment), state.SignatureRequired},
 	} {
-		if o := state.DryRun(f.view(), test.cmd); o.Code != test.want {
+		if o := f.view().CheckSignatures(test.cmd); o.Code != test.want {
 			t.Errorf("%s: got %q (%s), want %q", name, o.Code, o.Detail, test.want)
 		}
 	}

@@ -37,6 +37,9 @@ func TestStatementCoversEveryField(t *testing.T) {
 		}
 	}
 	for _, body := range bodies {
+		if c, ok := body.(*AddJoinToken); ok {
+			c.MACKey = filled(2) // a proposal has none, but the statement has a line for it
+		}
 		if _, err := exampleChange(body).Statement(); err != nil {
 			t.Fatalf("%s: %v", body.Kind(), err)
 		}

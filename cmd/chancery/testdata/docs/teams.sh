@@ -9,7 +9,7 @@ check_boundaries() {
 	local why=(--owner pay@example.com --reason test)
 	"${lead[@]}" key create pay-one --purpose artifact --custody singleton --node n2 "${why[@]}" 2>&1 | grep 'warning: *only node n2 .*can lose 0 more'
 	"${lead[@]}" issuer create pay-lab --custody distributed "${why[@]}" 2>&1 | grep 'warning: *each node signs its own CRL of pay-lab.*can lose 0 more'
-	chancery login --ssh-key lead --out lead.token
+	chancery token create pay-lead --out lead.token
 }
 
 check_client_certificate() {
@@ -22,10 +22,8 @@ check_client_certificate() {
 
 check_verifier() {
 	export CHANCERY_CONTEXT=./pay-lead.context
-	# The page does not keep what enrol printed, so enroll again.
 	chancery consumer register pay-ledger --again --out again.token 2>&1 | grep 'again.token --context-out'
-	chancery consumer enrol pay-ledger --enrolment again.token --context-out again.context 2>enrolled
-	eval "$(sed -n 's/.*until an admin runs: //p' enrolled)"
+	chancery consumer enrol pay-ledger --enrolment again.token --context-out again.context
 	chancery consumer show pay-ledger | grep 'tokens for JWTs'
 	refused 'ask an admin or operator' chancery consumer register pay-edge --key dev --probe-as chancery-probe --owner pay@example.com
 	chancery consumer retire pay-ledger --comment test
