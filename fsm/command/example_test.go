@@ -233,6 +233,9 @@ func examples() []Body {
 		&RecordLogin{Node: nodeA, Person: "corp/carol@example.com", PersonSub: "corp/sub/00u1"},
 		&ImportParentCRL{Issuer: "tls", CRL: filled(0x23), Comment: "yearly"},
 		&RegisterTransportKey{Node: nodeA, ID: ckaA, SPKI: []byte{0x30, 0x03, 0x02, 0x01, 0x08}, Obstacle: "it cannot wrap a new key"},
+		&OpenChangeSet{ID: "p-00112233aabb", Parts: []string{"p-00112233aabc", "p-00112233aabd"}, Later: []Plan{PlanOf(&DropProfile{Name: "web"})},
+			Reason: "chancery apply", ExpiresAt: 1767614400000},
+		&AuthorizeBinding{Principal: "web", Issuer: "tls", Uses: 3, ExpiresAt: 1767614400000},
 		&RenewVaultLogin{Login: VaultLogin{Principal: "web", ID: filled(0x24)[:VaultLoginIDBytes], FirstExpiry: 1767358800123}},
 		&RevokeVaultLogin{Login: VaultLogin{Principal: "web", ID: filled(0x24)[:VaultLoginIDBytes], FirstExpiry: 1767358800123}},
 	}

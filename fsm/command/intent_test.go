@@ -190,7 +190,7 @@ func checkEveryFieldHasALine(t *testing.T, body Body, planned []string, lines fu
 			changed(path, v, !v.Bool())
 		case reflect.Int, reflect.Int64:
 			changed(path, v, v.Int()+1)
-		case reflect.Uint64, reflect.Uint8:
+		case reflect.Uint64, reflect.Uint16, reflect.Uint8:
 			changed(path, v, v.Uint()+1)
 		default:
 			t.Errorf("%s is of kind %s, which no intent has had yet", path, v.Kind())

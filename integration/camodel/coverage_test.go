@@ -29,11 +29,11 @@ var otherKinds = map[string]string{
 	"concerns the cluster or its log": `Init AdvanceClock MarkCheckpoint RecordCheckpoint SetSettings Migrate RequireSignatures
 		NoteDelivered AddJoinToken JoinNode UpdateNode SetNodeRoles RecordFenced RecordSettled RecordSignatures
 		ReportTally RotateGossipKey RotateACMESecret AcknowledgeJournalLoss ArchiveHistory ReleaseArchive DeleteArchive`,
-	"concerns callers and their credentials": `AddPrincipal RevokePrincipal AddToken RevokeToken CollectTokens AddAccount
+	"concerns callers and their credentials": `AddPrincipal RevokePrincipal AddToken RevokeToken CollectTokens AddAccount AuthorizeBinding
 		ChangeAccount AddIDP RemoveIDP RecordIDPKeys RecordAuthorization RevokeSources RecordLogin DropProfile
 		RenewVaultLogin RevokeVaultLogin`,
 	"delays or carries another command": `OpenProposal Approve RejectProposal WithdrawProposal ExecuteProposal
-		ExpireProposals BreakGlass GatherIssuance SetPolicy PauseRotation ResumeRotation WaiveConsumer`,
+		ExpireProposals OpenChangeSet BreakGlass GatherIssuance SetPolicy PauseRotation ResumeRotation WaiveConsumer`,
 	"is a note, or concerns one consumer": `ConfirmPurpose NoteWaiting WarnExpiring UpdateConsumer RetireConsumer
 		EnrolConsumer LapseConfirmations RecordSamples OfferTestCertificates RevokeTestCertificates`,
 	"reports on a key store, which the model replaces": `ReportCondition ReportSeal LiftSeal CloseTransfer ConfirmCleanup RegisterTransportKey`,
