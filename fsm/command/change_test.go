@@ -19,6 +19,7 @@ func TestStatementCoversEveryField(t *testing.T) {
 		"RegisterConsumer.Enrolment.Hash", "UpdateConsumer.Enrolment.Hash", // buys only an unsigned token
 		"RegisterConsumer.Enrolment.ExpiresAt", "UpdateConsumer.Enrolment.ExpiresAt",
 		"ScheduleDestroy.Cancel", "DealKey.Dealer", "SetNodeRoles.Replaces", // select another class
+		"OpenChangeSet.ID", "OpenChangeSet.Reason", "OpenChangeSet.ExpiresAt", // as in OpenProposal
 		"DealKey.SPKI", // Apply compares it with the version's
 	}
 	bodies := approvable()
