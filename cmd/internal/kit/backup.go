@@ -53,7 +53,7 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 	issuers := map[lifecycle.KeyID]*lifecycle.Issuer{}
 	kitEscrows := map[string]bool{k.escrowSHA256(): true} // this kit's, and those that may be a former kit's
 	var shared []*lifecycle.Version
-	lost := lostKeys{pinned: map[lifecycle.KeyID]bool{}}
+	lost := newLostKeys()
 	err = in.Rows(func(t state.Table, _ string, row []byte) error {
 		if err := lost.addRow(t, row); err != nil {
 			return err

@@ -3,6 +3,7 @@ package kit
 import (
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -14,6 +15,20 @@ import (
 type lostKeys struct {
 	pinned   map[lifecycle.KeyID]bool
 	failures []string // one sentence for each version
+
+	// An issuing CA's former version still signs the CRL for its certificates.
+	issuing   map[lifecycle.KeyID]bool
+	former    map[versionID]bool   // the deactivated versions that a restore loses
+	formerCAs map[string]versionID // the same for issuing CAs, by the kid of each key pair
+}
+
+type versionID struct {
+	key    lifecycle.KeyID
+	number uint64
+}
+
+func newLostKeys() *lostKeys {
+	return &lostKeys{pinned: map[lifecycle.KeyID]bool{}, issuing: map[lifecycle.KeyID]bool{}, former: map[versionID]bool{}, formerCAs: map[string]versionID{}}
 }
 
 // LostKeys reads a decrypted backup, and describes each key version that verifiers pin and that has no
@@ -23,12 +38,12 @@ func LostKeys(r io.Reader) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	lost := lostKeys{pinned: map[lifecycle.KeyID]bool{}}
+	lost := newLostKeys()
 	err = in.Rows(func(t state.Table, _ string, row []byte) error { return lost.addRow(t, row) })
 	return lost.failures, err
 }
 
-// addRow relies on the order of a snapshot, which has keys before versions.
+// addRow relies on the order of a snapshot, which is that of its cases.
 func (l *lostKeys) addRow(t state.Table, row []byte) error {
 	switch t {
 	case state.TableKeys:
@@ -45,18 +60,50 @@ func (l *lostKeys) addRow(t state.Table, row []byte) error {
 		if l.pinned[v.Key] && isLostWithTheNodes(&v) {
 			l.failures = append(l.failures, fmt.Sprintf("%s version %d has no escrow copy, so a restore loses it (chancery key rotate %[1]s --custody shared creates a version with one)", v.Key, v.Number))
 		}
+		if v.State == lifecycle.Deactivated && v.MayUphold() && existsOnlyOnNodes(&v) {
+			l.former[versionID{v.Key, v.Number}] = true
+		}
+	case state.TableIssuers:
+		var issuer lifecycle.Issuer
+		if err := command.Unmarshal(row, &issuer); err != nil {
+			return err
+		}
+		l.issuing[issuer.Name] = issuer.Kind != lifecycle.RootIssuer
+	case state.TableCACerts:
+		var ca lifecycle.CACert
+		if err := command.Unmarshal(row, &ca); err != nil {
+			return err
+		}
+		if id := (versionID{ca.Issuer, ca.Version}); l.former[id] && l.issuing[ca.Issuer] && ca.Revocation == nil {
+			l.formerCAs[ca.KID] = id
+		}
+	case state.TableTallies:
+		var tally lifecycle.CertTally
+		if err := command.Unmarshal(row, &tally); err != nil {
+			return err
+		}
+		if id := l.formerCAs[tally.KID]; l.former[id] && int64(tally.LastNotAfter) > time.Now().UnixMilli() {
+			delete(l.former, id) // report it once
+			l.failures = append(l.failures, fmt.Sprintf("%s version %d has no escrow copy, so after a restore nothing signs the CRL for its certificates, which are valid until %s",
+				id.key, id.number, tally.LastNotAfter))
+		}
 	}
 	return nil
 }
 
 // isLostWithTheNodes reports whether a version signs or is about to, and only the nodes' key stores have
-// its private key. An imported or adopted key also exists outside the cluster.
+// its private key.
 func isLostWithTheNodes(v *lifecycle.Version) bool {
 	current := v.State
 	if current == lifecycle.Suspended {
 		current = v.SuspendedFrom
 	}
 	inUse := current == lifecycle.Active || (current == lifecycle.PreActivation && v.PublishedAt != 0)
+	return inUse && existsOnlyOnNodes(v)
+}
+
+// existsOnlyOnNodes is false for an imported or adopted key, which also exists outside the cluster.
+func existsOnlyOnNodes(v *lifecycle.Version) bool {
 	escrowed := v.Shared != nil && v.Shared.Escrow != nil
-	return inUse && !escrowed && !v.Provenance().External()
+	return !escrowed && !v.Provenance().External()
 }

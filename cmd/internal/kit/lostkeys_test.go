@@ -3,6 +3,7 @@ package kit
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -29,7 +30,7 @@ func TestLostKeys(t *testing.T) {
 		"token":               {purpose: lifecycle.ForToken, version: lifecycle.Version{State: lifecycle.Active}},
 		"code with an issuer": {purpose: lifecycle.ForCode, issuer: "corp", version: lifecycle.Version{State: lifecycle.Active}},
 	} {
-		l := lostKeys{pinned: map[lifecycle.KeyID]bool{}}
+		l := newLostKeys()
 		test.version.Key, test.version.Number = "k", 1
 		if err := l.addRow(state.TableKeys, command.Marshal(lifecycle.Key{ID: "k", Purpose: test.purpose, Issuer: test.issuer})); err != nil {
 			t.Fatal(err)
@@ -39,6 +40,30 @@ func TestLostKeys(t *testing.T) {
 		}
 		if named := strings.HasPrefix(strings.Join(l.failures, ""), "k version 1 "); named != test.lost {
 			t.Errorf("%s: got the failures %q, want one: %t", name, l.failures, test.lost)
+		}
+	}
+}
+
+func TestFormerCAVersionIsLostWhileItsCertificatesAreValid(t *testing.T) {
+	now := lifecycle.Instant(time.Now().UnixMilli())
+	for lastExpiry, want := range map[lifecycle.Instant]int{now.Add(lifecycle.Day): 1, now.Add(-lifecycle.Day): 0} {
+		l := newLostKeys()
+		for _, row := range []struct {
+			table state.Table
+			value any
+		}{
+			{state.TableKeys, lifecycle.Key{ID: "corp", Purpose: lifecycle.ForCertificate}},
+			{state.TableVersions, lifecycle.Version{Key: "corp", Number: 1, State: lifecycle.Deactivated}},
+			{state.TableIssuers, lifecycle.Issuer{Name: "corp", Kind: lifecycle.IssuingIssuer}},
+			{state.TableCACerts, lifecycle.CACert{Issuer: "corp", Version: 1, KID: "kid"}},
+			{state.TableTallies, lifecycle.CertTally{KID: "kid", LastNotAfter: lastExpiry}},
+		} {
+			if err := l.addRow(row.table, command.Marshal(row.value)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if len(l.failures) != want {
+			t.Errorf("certificates until %s: got the failures %q, want %d", lastExpiry, l.failures, want)
 		}
 	}
 }
