@@ -21,12 +21,18 @@ import (
 // created together then cost one RSA generation, and their envelopes in the Raft log soon become useless.
 const reusableKeyLifetime = lifecycle.Minute
 
+// unusedKeyLifetime limits how long an old copy of the key store can open the envelopes of new keys.
+const unusedKeyLifetime = 24 * time.Hour
+
 // reusableKey is what this process remembers about the node's reusable transport key.
 type reusableKey struct {
 	candidate hsm.ObjectID // of the key that is being generated or registered; zero = none
 	tested    bool         // this process has found out whether the key store can share keys
 	obstacle  string       // the result of that test
 	checked   bool         // the key store has the registered key, and no obsolete one
+
+	registered      lifecycle.CKAID // the key that registeredSince is about
+	registeredSince time.Time       // when this process first saw it
 
 	waitingSince time.Time // for other nodes to generate theirs; zero = it does not wait
 	backoff      pause
@@ -77,8 +83,8 @@ func (r *Reconciler) reconcileReusableKey(ctx context.Context, view *state.View,
 func (r *Reconciler) advanceReusableKey(ctx context.Context, view *state.View, self *lifecycle.Node) error {
 	k, row := &r.reusable, view.TransportKey(self.ID)
 	usable := view.UsableTransportKey(self.ID)
-	if usable != nil && usable.FirstUsedAt != 0 {
-		k.dueAt = time.UnixMilli(int64(usable.FirstUsedAt.Add(reusableKeyLifetime)))
+	if usable != nil {
+		k.dueAt = k.expiry(usable, r.Clock())
 	}
 	expired := !k.dueAt.IsZero() && !r.Clock().Before(k.dueAt)
 	current := row != nil && row.Epoch == view.Cluster().Epoch && !expired
@@ -122,6 +128,17 @@ func (r *Reconciler) advanceReusableKey(ctx context.Context, view *state.View, s
 	// Another pass destroys the previous key.
 	k.candidate, k.checked, k.dueAt = hsm.ObjectID{}, false, r.Clock()
 	return nil
+}
+
+// expiry returns when the node replaces its registered key.
+func (k *reusableKey) expiry(registered *lifecycle.ReusableTransportKey, now time.Time) time.Time {
+	if registered.FirstUsedAt != 0 {
+		return time.UnixMilli(int64(registered.FirstUsedAt.Add(reusableKeyLifetime)))
+	}
+	if k.registered != registered.ID {
+		k.registered, k.registeredSince = registered.ID, now
+	}
+	return k.registeredSince.Add(unusedKeyLifetime)
 }
 
 // waitsToGenerate reports whether a node that joined earlier has to generate its key first. An HSM may be

@@ -202,3 +202,14 @@ func TestDefaultCustodyGrantsNoChoice(t *testing.T) {
 		t.Errorf("a leader's own escrow key: got %+v, want a refusal", o)
 	}
 }
+
+func TestUnusedTransportKeyIsReplacedDaily(t *testing.T) {
+	c := newKitCluster(t)
+	c.settle()
+	n := c.nodes[0]
+	first := c.View().UsableTransportKey(n.id).ID
+	c.after(lifecycle.Day + lifecycle.Hour)
+	if n.token.transport[hsm.ObjectID(first)] || len(n.token.transport) != 1 {
+		t.Errorf("after a day, the node has the transport keys %v, and its first was %v", n.token.transport, first)
+	}
+}
