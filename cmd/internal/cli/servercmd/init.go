@@ -40,11 +40,15 @@ func NewCmdInit() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			configFlag(),
 			cmdutil.String("admin-out", "write the first admin's ca.pem, admin.crt and admin.key to `DIR`").Required(),
-			cmdutil.InputFile("kit", "use the public kit `FILE` from 'chancery ceremony init'"),
+			publicKitFlag(),
 		},
 		Sentence: initSentence,
 		RunLocal: runInit,
 	}
+}
+
+func publicKitFlag() cmdutil.Flag {
+	return cmdutil.InputFile("kit", "use the public kit `FILE` from 'chancery ceremony init'")
 }
 
 func runInit(c *cli.Context) error {
@@ -83,7 +87,7 @@ func runInit(c *cli.Context) error {
 // kitForInit returns the new cluster's kit, and what the user must do about it. Without --kit and a
 // terminal it returns no kit, because a generated passphrase would have to be written on this node.
 func kitForInit(c *cli.Context, dir string) (public *kit.Public, advice string, err error) {
-	err = cmdutil.WithLocalSession(c, func(s *cmdutil.Session) error {
+	err = cmdutil.WithLocalSession(c, []cmdutil.Flag{publicKitFlag()}, func(s *cmdutil.Session) error {
 		return sudo.AsCaller(func() (err error) {
 			switch {
 			case s.IsSet("kit"):
