@@ -49,7 +49,7 @@ func TestCreateIssuer(t *testing.T) {
 		"unknown parent":   {"admin", issuer("b", func(i *authority.IssuerSpec) { i.Parent = "nobody" }), string(state.IssuerNotFound)},
 		"below a leaf CA":  {"admin", issuer("c", func(i *authority.IssuerSpec) { i.Parent = "corp" }), string(state.Invalid)},
 		"with EdDSA":       {"admin", issuer("d", func(i *authority.IssuerSpec) { i.Key.Alg = "EdDSA" }), "invalid"},
-		"root on no node":  {"admin", issuer("e", func(i *authority.IssuerSpec) { i.Kind, i.Parent = "root", "" }), string(state.NodeNotFound)},
+		"root on no node":  {"admin", issuer("e", func(i *authority.IssuerSpec) { i.Kind, i.Parent, i.Key.Node = "root", "", "absent" }), string(state.NodeNotFound)},
 		"of no kind":       {"admin", issuer("f", func(i *authority.IssuerSpec) { i.Kind = "leaf" }), string(state.Invalid)},
 		"no common name":   {"admin", issuer("g", func(i *authority.IssuerSpec) { i.Terms = &lifecycle.IssuerTerms{} }), "invalid"},
 		"bad constraints":  {"admin", issuer("h", func(i *authority.IssuerSpec) { i.Terms = constrained("10.0.0.1/8") }), "invalid"},

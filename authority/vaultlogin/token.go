@@ -62,7 +62,7 @@ func parse(token string) (h header, ciphertext []byte, ok bool) {
 
 // newAEAD derives a key for each login, so that GCM's limit on random nonces does not apply.
 func newAEAD(secret []byte, clusterID string, h header) (cipher.AEAD, error) {
-	key, err := hkdf.Key(sha256.New, secret, h.id, "chancery vault login "+clusterID, keyBytes)
+	key, err := hkdf.Key(sha256.New, secret, h.id, "chancery-vault-login/1 "+clusterID, keyBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -14,7 +15,6 @@ func TestDefaultBackupDir(t *testing.T) {
 	}{
 		{"installed", installed, nil, "/var/backups/chancery"},
 		{"anywhere else", minimal, nil, ""},
-		{"chancery dev", developmentMark + "\n" + installed, nil, ""},
 		{"turned off", installed + "[backup]\ndir = ''\n", nil, ""},
 		{"turned off by the environment", installed, []string{"CHANCERY_BACKUP_DIR="}, ""},
 		{"chosen", installed + "[backup]\ndir = '/mnt/backups'\n", nil, "/mnt/backups"},
@@ -23,6 +23,10 @@ func TestDefaultBackupDir(t *testing.T) {
 		if got := must(LoadConfig(writeTemp(t, c.text), c.environ))(t); got.Backup.Dir != c.want {
 			t.Errorf("%s: backup.dir = %q, want %q", c.name, got.Backup.Dir, c.want)
 		}
+	}
+	development := writeTemp(t, developmentMark+"\n"+installed)
+	if got := must(LoadConfig(development, nil))(t).Backup.Dir; got != filepath.Join(filepath.Dir(development), "backup") {
+		t.Errorf("a development node has backup.dir = %q", got)
 	}
 	if got := installedBackupDir("/etc/chancery", "/srv/chancery"); got != "/var/backups/chancery" {
 		t.Errorf("an installed node with another data_dir has %q", got)

@@ -150,7 +150,7 @@ type Log struct {
 	Level  string `toml:"level"`  // debug, info, warn, error
 }
 
-// developmentMark is in every configuration file that chancery dev has written.
+// developmentMark is in every configuration file of a development cluster.
 const developmentMark = "# made by chancery dev"
 
 // DevelopmentBackupDir is the default of backup.dir in such a file, relative to it.

@@ -162,7 +162,7 @@ func TestSeparateEscrowKeyIsANotice(t *testing.T) {
 		t.Errorf("problems %q, notices %q", problems, notices)
 	}
 	c.setRecipients(kitWith(c.root, []byte("escrow key of a new kit")), kitRecipient)
-	if problems, _ := c.findings("kit_cannot_restore"); !strings.Contains(problems, "chancery key rotate pay-kit --custody shared --escrow escrow.pub --node n1") {
+	if problems, _ := c.findings("kit_cannot_restore"); !strings.Contains(problems, "chancery key rotate pay-kit --custody shared --node n1 --escrow escrow.pub") {
 		t.Errorf("with a new kit: %q", problems)
 	}
 }

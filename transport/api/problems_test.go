@@ -111,7 +111,7 @@ func TestStatusShowsVotersAndRoundTrips(t *testing.T) {
 	if trip := s.Nodes[1].RoundTripMS; s.Quorum != (wire.Quorum{Voters: 2, Reachable: 1}) || trip == nil || *trip != 80 || s.Nodes[0].RoundTripMS != nil {
 		t.Errorf("status = %+v", s)
 	}
-	if len(s.Problems) != 2 || s.Problems[0].Code != "no_quorum" || s.Problems[1].Code != "timing_too_short" {
+	if len(s.Problems) != 3 || s.Problems[0].Code != "no_quorum" || s.Problems[1].Code != "timing_too_short" || s.Problems[2].Code != "backups_off" {
 		t.Errorf("problems = %+v", s.Problems)
 	}
 }

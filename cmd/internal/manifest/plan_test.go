@@ -85,7 +85,7 @@ func stateOf(t testing.TB, text, caller string) *State {
 		}
 	}
 	defaults := func(purpose lifecycle.Purpose) Key {
-		return Key{Usage{Purpose: purpose}, Material{}.withDefaults(lifecycle.Distributed),
+		return Key{Usage{Purpose: purpose}, Material{Alg: lifecycle.ES256, Custody: lifecycle.Distributed},
 			Metadata{Policy: compose.KeyPolicy(purpose, lifecycle.ES256, lifecycle.Distributed)}}
 	}
 	for name, e := range f.keys {

@@ -44,7 +44,7 @@ func newCmdClusterSetKit() *cmdutil.Command {
 			cmdutil.ProposalCommentFlag(),
 			operation.BreakGlassFlag(),
 		},
-		Sentence: "Set the kit of cluster {name}",
+		Sentence: "Changed the kit of cluster {name}",
 		Run:      runClusterSetKit,
 	}
 }

@@ -18,6 +18,8 @@ func slowIssuer(requests *atomic.Int32, pending func(n int32) bool) http.Handler
 		switch {
 		case r.Method == http.MethodPost:
 			clitest.Respond(w, wire.Operation{RequestID: clitest.RequestID, Reached: wire.Activated, Complete: true})
+		case r.URL.Path == wire.PathCluster:
+			clitest.Respond(w, wire.Cluster{})
 		case r.URL.Path == wire.PathNodes:
 			clitest.Respond(w, wire.List[wire.Node]{Items: []wire.Node{{Name: "n1", Addrs: lifecycle.Addrs{API: "http://" + r.Host}}}})
 		case strings.HasPrefix(r.URL.Path, wire.PathKeys):
