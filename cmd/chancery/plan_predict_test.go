@@ -117,6 +117,11 @@ var sentences = map[string]func(p *prediction, m []string){
 		p.addVersion(p.op.Key, m[2], "active", strings.Split(m[1], ", "))
 		p.setSigns(p.op.Key, true)
 	},
+	`the holders that respond would share one new key pair for version (\d+), .* signs at once, .*`: func(p *prediction, m []string) {
+		p.addVersion(p.op.Key, m[1], "active", p.members())
+		p.facts.set(1, "public keys of %s/%s", p.op.Key, m[1])
+		p.setSigns(p.op.Key, true)
+	},
 	`the private keys of version \[(\d+)\] of (\S+) would be (erased|kept).*`: func(p *prediction, m []string) {
 		p.facts.set(m[3] == "erased", "erasure of %s/%s is scheduled", m[2], m[1])
 	},
@@ -355,7 +360,10 @@ func (p *prediction) readApply(plan []byte) {
 	}
 }
 
-var revokedKeyPairs = regexp.MustCompile(`^revoke \S+ (key pair|copy) of \S+/(\S+)$`)
+var (
+	revokedKeyPairs  = regexp.MustCompile(`^revoke \S+ (key pair|copy) of \S+/(\S+)$`)
+	revokedSharedKey = regexp.MustCompile(`^revoke shared key \S+/(\S+) on every node(, and generate a new version)?$`)
+)
 
 // readIncident reads the plan of node remove --compromised.
 func (p *prediction) readIncident(plan []byte) {
@@ -387,10 +395,14 @@ func (p *prediction) readIncident(plan []byte) {
 			}
 		case "replace_shared_key":
 			k := p.before.keys[a.Subject]
-			old := fmt.Sprint(k.ActiveVersion)
-			p.setState(k.Name, old, "compromised")
-			p.facts.set(0, "public keys of %s/%s", k.Name, old)
-			p.addVersion(k.Name, fmt.Sprint(k.ActiveVersion+1), "active", p.members())
+			m := revokedSharedKey.FindStringSubmatch(a.Description)
+			for old := range strings.SplitSeq(m[1], ",") {
+				p.setState(k.Name, old, "compromised")
+				p.facts.set(0, "public keys of %s/%s", k.Name, old)
+			}
+			if m[2] != "" {
+				p.addVersion(k.Name, fmt.Sprint(k.ActiveVersion+1), "active", p.members())
+			}
 		case "revoke_tokens":
 			for _, t := range r.Tokens {
 				p.facts.set(true, "token %s is revoked", t.ID)

@@ -156,6 +156,7 @@ func TestOneCommandRevokesLeaver(t *testing.T) {
 	s.env = append(s.env, "IDP_CA="+o.CA, "BROWSER=curl -sL --noproxy * --cacert idp.pem")
 	s.run(`echo "$IDP_CA" >idp.pem
 ssh-keygen -q -t ed25519 -N '' -f id
+ssh-keygen -q -t ed25519 -N '' -f signing
 printf '%s\n' 'extended_usage = ["serverAuth"]' '[[names]]' 'requester = "*"' 'dns = ["*.dev.test"]' >dev.toml
 printf '%s\n' 'usage = ["ssh-login"]' '[[names]]' 'requester = "*"' 'logins = ["deploy"]' >logins.toml
 chancery issuer create root --root --owner me --reason test
@@ -164,7 +165,7 @@ chancery key create people --purpose ssh --owner me --reason test
 chancery profile set dev --file dev.toml
 chancery profile set ssh-login --file logins.toml
 chancery idp add corp --issuer ` + o.URL + ` --audience chancery --ca idp.pem --sso
-chancery principal add engineers --role admin --role signer --jwt 'corp groups=eng'
+chancery principal add engineers --role admin --role signer --jwt 'corp groups=eng' --ssh-key signing.pub --sso-only
 chancery principal add bot --role signer
 as carol login --sso corp`)
 	o.Behave(idptest.Behavior{Claims: map[string]any{"sub": "erin", "email": "erin@example.test"}})
@@ -174,7 +175,7 @@ valid() { chancery cert list --profile "$1" -o json | jq -e --argjson want "$2" 
 issue carol carol
 issue erin erin
 as carol ssh sign people --public-key id.pub --login deploy
-as carol token create bot --out bot.token
+as carol token create bot --out bot.token --sign-as signing
 issue carol bot --token-file bot.token
 
 chancery token revoke --person carol@example.test --plan
