@@ -27,6 +27,7 @@ var purePackages = []struct {
 	}},
 	{folder: "fsm/command", also: []string{
 		modulePath + "/fsm/lifecycle",
+		modulePath + "/fsm/sshsig",     // parses the signing key of a token; it is checked below
 		"github.com/fxamacker/cbor/v2", // the one codec, in Core Deterministic mode
 	}},
 	{folder: "fsm/state", also: []string{

@@ -202,7 +202,7 @@ func (f *peerFixture) matrix() matrix {
 			}
 			return toJSON(t, command.AnnounceTransportKey{TransferRef: command.RefOf(f.transferTo(s.name)), SPKI: f.transferTo(f.n1).TransportKey})
 		}},
-		{verb: "register-transport-key", want: members, otherName: true, request: func(t *testing.T, s subject) string {
+		{verb: "register-transport-key", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.RegisterTransportKey{Node: s.name.id()})
 		}},
 		{verb: "deal-key", want: expect{incomplete: trustedNodes}, otherName: true, request: func(t *testing.T, s subject) string {
