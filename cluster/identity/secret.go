@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -98,16 +99,37 @@ func (s Store) lock() (locked Store, unlock func()) {
 }
 
 // StartEncrypting makes every copy of s encrypt with the first of keys, and converts the existing
-// files. It returns their names. Other goroutines may use the Store meanwhile.
+// files. It returns their names. Other goroutines may use the Store meanwhile. The former keys of s
+// still decrypt, so the next call completes a conversion that failed.
 func (s Store) StartEncrypting(keys [][]byte) ([]SecretFile, error) {
 	locked, unlock := s.lock()
 	defer unlock()
+	former := locked.keys
 	locked, err := locked.WithKeys(keys, true)
 	if err != nil {
 		return nil, err
 	}
+	if former != nil {
+		maps.Copy(locked.keys.ciphers, former.ciphers)
+	}
 	s.late.keys = locked.keys
 	return locked.ConvertSecrets()
+}
+
+// NeedsOtherKeys reports whether a secret file is encrypted with a key that s has, and that is not
+// among keys.
+func (s Store) NeedsOtherKeys(keys [][]byte) (bool, error) {
+	s, unlock := s.lock()
+	defer unlock()
+	other, err := s.WithKeys(keys, false)
+	if err != nil || s.keys == nil {
+		return false, err
+	}
+	encrypted, _, err := s.ListSecrets()
+	return slices.ContainsFunc(encrypted, func(name SecretFile) bool {
+		id := s.keyID(name)
+		return s.keys.ciphers[id] != nil && other.keys.ciphers[id] == nil
+	}), err
 }
 
 // Encrypts reports whether s writes secret files encrypted.
@@ -202,15 +224,20 @@ func (s Store) ConvertSecrets() ([]SecretFile, error) {
 }
 
 // usesOtherKey reports whether a file is encrypted with a key that s has, but does not write with.
-// That key may be readable without a login. ReadSecret reports any fault of the file.
+// That key may be lost, or readable without a login.
 func (s Store) usesOtherKey(name SecretFile) bool {
+	id := s.keyID(name)
+	return id != s.keys.writeID && s.keys.ciphers[id] != nil
+}
+
+// keyID returns the ID of the key that encrypted a file, or "". ReadSecret reports any fault of the file.
+func (s Store) keyID(name SecretFile) string {
 	data, err := os.ReadFile(s.secretPath(name))
 	block, _ := pem.Decode(data)
 	if err != nil || block == nil {
-		return false
+		return ""
 	}
-	id := block.Headers[keyIDHeader]
-	return id != s.keys.writeID && s.keys.ciphers[id] != nil
+	return block.Headers[keyIDHeader]
 }
 
 // rewriteSecret preserves the mode, so that a key that others could read is still rejected.

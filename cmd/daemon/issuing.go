@@ -37,6 +37,9 @@ func (d *Daemon) failingTasks() map[string]string {
 	if trouble := d.identityTrouble.Load(); trouble != nil {
 		tasks["encrypt its identity"] = *trouble
 	}
+	if trouble := d.identityKeyTrouble.Load(); trouble != nil {
+		tasks["find the key of its identity, and cannot start again without it"] = *trouble
+	}
 	maps.DeleteFunc(tasks, func(_, trouble string) bool { return trouble == "" })
 	return tasks
 }

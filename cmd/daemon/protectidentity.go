@@ -158,7 +158,7 @@ func (p *nodeFiles) unlockOffline(c Config, clusterID string) (err error) {
 }
 
 // openKeyStoreAndIdentity opens the key store, loads the identity, and encrypts or decrypts the
-// secret files to match protect_identity. The server never needs the key store for them again.
+// secret files to match protect_identity. The running server no longer needs the key store for them.
 func (d *Daemon) openKeyStoreAndIdentity(ctx context.Context) error {
 	c, p := d.config, d.files
 	protected, err := p.identityNeedsKeyStore(c)

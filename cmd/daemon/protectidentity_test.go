@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func TestProtectedIdentityRequiresItsKeyFile(t *testing.T) {
@@ -196,4 +198,82 @@ func TestRunningNodeEncryptsItsIdentity(t *testing.T) {
 	requireOnly("after a restart", true)
 	start(t, off).stop(t)
 	requireOnly("with protect_identity = false", false)
+}
+
+// wipedToken is a node's key store without the key pairs in gone, and with other identity keys.
+type wipedToken struct {
+	identityToken
+	gone []hsm.Object
+}
+
+func (k *wipedToken) Inventory(ctx context.Context) ([]hsm.Object, error) {
+	objects, err := k.KeyStore.Inventory(ctx)
+	return slices.DeleteFunc(objects, func(o hsm.Object) bool {
+		return slices.ContainsFunc(k.gone, func(gone hsm.Object) bool { return gone.ID == o.ID })
+	}), err
+}
+
+func TestRunningNodeReplacesLostIdentityKey(t *testing.T) {
+	f := newAuthzCluster(t)
+	d, ctx := f.n1.Daemon, t.Context()
+	must(f.admin.CreateKey(ctx, wire.CreateKey{Name: "web", Purpose: "token", Owner: "me", BusinessReason: "test"}))(t)
+	pollUntil(t, "n1 has its key pair", func() bool { return f.view().Instance("web", 1, f.n1.id()).KID != "" })
+	original := d.store.(identityKeyStore)
+	wiped := &wipedToken{identityToken: identityToken{KeyStore: d.store}, gone: must(d.store.Inventory(ctx))(t)}
+
+	// check runs one pass of watchIdentityKey, and compares what status reports.
+	check := func(when string, ks identityKeyStore, want string) {
+		t.Helper()
+		d.reportIdentityKey(d.repairIdentityKey(ctx, ks), false)
+		got := ""
+		for _, p := range must(f.admin.Status(ctx))(t).Problems {
+			if strings.Contains(string(p.Message), "cannot start again") {
+				got = string(p.Message)
+			}
+		}
+		if (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Fatalf("%s: status reports %q, want %q", when, got, want)
+		}
+	}
+	// requireOpens decrypts every file as the next start would.
+	requireOpens := func(when string, ks identityKeyStore) {
+		t.Helper()
+		files := must(identity.NewStore(d.files.dir.Identity()).WithKeys(must(ks.IdentityKeys(ctx))(t), false))(t)
+		encrypted, plaintext, err := files.ListSecrets()
+		if err != nil || len(encrypted) == 0 || len(plaintext) > 0 {
+			t.Fatalf("%s: encrypted %v, plaintext %v, %v", when, encrypted, plaintext, err)
+		}
+		for _, name := range encrypted {
+			if _, err := files.ReadSecret(name); err != nil {
+				t.Errorf("%s: %v", when, err)
+			}
+		}
+	}
+
+	check("before the loss", original, "")
+	check("after the loss", wiped, "chancery node reprovision n1")
+	requireOpens("with a backup of the key store", original)
+	if wiped.protected != nil {
+		t.Error("the node created a key in a key store that no operator has accepted")
+	}
+
+	must(f.admin.Reprovision(ctx, "n1", wire.Reprovision{All: true, Comment: "wiped"}))(t)
+	wiped.createErr = hsm.ErrNoNotes
+	check("if the key store refuses a new key", wiped, "chancery node token --replace n1")
+	wiped.createErr = nil
+	check("after node reprovision", wiped, "")
+	requireOpens("after node reprovision", wiped)
+
+	d.reportIdentityKey(hsm.ErrUnavailable, false)
+	if trouble := d.identityKeyTrouble.Load(); trouble != nil {
+		t.Errorf("a short outage is reported as %q", *trouble)
+	}
+	d.reportIdentityKey(hsm.ErrUnavailable, true)
+	if d.identityKeyTrouble.Load() == nil {
+		t.Error("a long outage is not reported")
+	}
+
+	check("after the backup is restored anyway", original, "")
+	f.n1.shutdown()
+	startAuthzNode(t, d.config)
 }

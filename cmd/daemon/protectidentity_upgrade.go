@@ -10,11 +10,12 @@ import (
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// Timing of encryptIdentityLater.
+// Timing of encryptIdentityLater and watchIdentityKey.
 const (
 	identityCheckEvery = 10 * time.Second
 	identityRetry      = 10 * time.Minute
@@ -54,31 +55,43 @@ func mayEncryptIdentity(c *lifecycle.Cluster, reports func() []cluster.Report) b
 
 // encryptIdentity encrypts the secret files of a running node, unless its key store cannot hold a key.
 func (d *Daemon) encryptIdentity(ctx context.Context) error {
-	keeper, ok := d.store.(hsm.IdentityKeeper)
+	ks, ok := d.store.(identityKeyStore)
 	if !ok {
 		return nil
 	}
-	err := keeper.CreateIdentityKey(ctx)
+	converted, err := d.encryptWithKeyOf(ctx, ks)
 	if errors.Is(err, hsm.ErrNoNotes) {
 		d.log.Info("the node's secrets stay in plaintext, because the key store cannot hold a key for them", "reason", err)
 		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if d.store.Driver() == hsm.DriverPKCS11 {
-		syscall.Sync() // as in unlock
-	}
-	keys, err := keeper.IdentityKeys(ctx)
-	if err != nil {
-		return err
-	}
-	converted, err := d.files.store.StartEncrypting(keys)
-	for _, key := range keys {
-		clear(key)
 	}
 	if err == nil {
 		d.log.Info("encrypted the node's secrets; earlier copies of data_dir still expose them", "files", converted)
 	}
 	return err
+}
+
+// identityKeyStore is a key store that may hold an identity encryption key.
+type identityKeyStore interface {
+	hsm.KeyStore
+	hsm.IdentityKeeper
+}
+
+// encryptWithKeyOf encrypts the secret files with the identity key of ks, which it creates if
+// necessary. It returns the files that it rewrote.
+func (d *Daemon) encryptWithKeyOf(ctx context.Context, ks identityKeyStore) ([]identity.SecretFile, error) {
+	if err := ks.CreateIdentityKey(ctx); err != nil {
+		return nil, err
+	}
+	if ks.Driver() == hsm.DriverPKCS11 {
+		syscall.Sync() // as in unlock
+	}
+	keys, err := ks.IdentityKeys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	converted, err := d.files.store.StartEncrypting(keys)
+	for _, key := range keys {
+		clear(key)
+	}
+	return converted, err
 }

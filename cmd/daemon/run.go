@@ -117,8 +117,9 @@ type Daemon struct {
 	spaceTrouble string
 	forecast     atomic.Pointer[disk.Forecast] // see diskForecast
 
-	backupsLeave    atomic.Bool            // see watchBackupPlace
-	identityTrouble atomic.Pointer[string] // why encryptIdentityLater fails
+	backupsLeave       atomic.Bool            // see watchBackupPlace
+	identityTrouble    atomic.Pointer[string] // why encryptIdentityLater fails
+	identityKeyTrouble atomic.Pointer[string] // why the node could not start again; see watchIdentityKey
 
 	deprecated deprecated.Log
 }
@@ -253,6 +254,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	d.background(func() { tuneGC(background) })
 	d.background(func() { d.showStatus(background) })
 	d.background(func() { d.encryptIdentityLater(background) })
+	d.background(func() { d.watchIdentityKey(background) })
 	return d.startListeners(background)
 }
 
