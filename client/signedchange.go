@@ -75,9 +75,8 @@ func (c *Client) signAndSend(ctx context.Context, cl *call, out any) (unsignable
 		if refusal == nil {
 			break
 		}
-		// With the same base, another signature would be rejected for the same reason.
-		if in := refusal.Signing; signed != nil && signed.Change.Base.Revision == in.BaseRevision && bytes.Equal(signed.Change.Base.Content, in.Base) {
-			break
+		if signed != nil && !c.isOutdated(cl, signed, refusal.Signing) {
+			break // another signature would be rejected for the same reason
 		}
 		if signed, err = c.signChange(ctx, cl, refusal); err != nil {
 			return true, err
@@ -86,6 +85,24 @@ func (c *Client) signAndSend(ctx context.Context, cl *call, out any) (unsignable
 	}
 	keyRejected := signatureRequest(err) != nil || wire.CodeOf(err) == wire.KeyCompromised
 	return signed != nil && keyRejected, c.finishChange(cl, out, signed, err)
+}
+
+// isOutdated reports whether a concurrent change has altered what the caller must sign: the values that
+// the call replaces, or a value that the leader chooses, such as the number of a new version.
+func (c *Client) isOutdated(cl *call, signed *translate.Signable, in *wire.SigningInputs) bool {
+	if base := signed.Change.Base; base.Revision != in.BaseRevision || !bytes.Equal(base.Content, in.Base) {
+		return true
+	}
+	if signed.Signature.TokenID != "" || signed.Signature.Time != 0 {
+		return false // the client's own secret or time makes every statement different
+	}
+	next, err := c.buildChange(cl, in)
+	if err != nil {
+		return false
+	}
+	before, errBefore := signed.Statement()
+	after, errAfter := next.Statement()
+	return errBefore == nil && errAfter == nil && !bytes.Equal(before, after)
 }
 
 // finishChange completes the response to a change that ended with err. signed is nil if it was unsigned.

@@ -65,6 +65,45 @@ func TestSetClusterSignsOnlyWhatWasRead(t *testing.T) {
 	}
 }
 
+func TestRotationIsSignedAgainOnlyForAnotherVersion(t *testing.T) {
+	for name, test := range map[string]struct {
+		planned        []uint64 // the version in each request for a signature; then the node accepts
+		wantSignatures int
+		wantCode       wire.Code
+	}{
+		"concurrent rotation": {[]uint64{2, 3}, 2, ""},
+		"rejected key":        {[]uint64{2, 2}, 1, wire.SignatureRequired},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				planned, signatures := test.planned, 0
+				node := startNode(t, func(w http.ResponseWriter, _ *http.Request) {
+					if len(planned) == 0 {
+						answer(w, 1, 10, wire.Operation{Complete: true})
+						return
+					}
+					e := wire.Errorf(wire.SignatureRequired, "sign it")
+					e.Signing = &wire.SigningInputs{Cluster: "c1", Epoch: 1, Actor: "ops",
+						Kind: uint16(command.KindPrepareVersion), Plan: command.Marshal(&command.PrepareVersion{Key: "ci", Version: planned[0]})}
+					planned = planned[1:]
+					w.WriteHeader(e.HTTPStatus())
+					if err := json.NewEncoder(w).Encode(e); err != nil {
+						t.Error(err)
+					}
+				})
+				c := newClient(t, Config{Addrs: []string{node.URL}, Cluster: "c1", SignAs: func() (ssh.Signer, error) {
+					signatures++
+					return ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
+				}})
+				_, err := c.Rotate(t.Context(), "ci", wire.Rotate{})
+				if signatures != test.wantSignatures || (err == nil) != (test.wantCode == "") || (err != nil && wire.CodeOf(err) != test.wantCode) {
+					t.Errorf("got %d signatures and error %v, want %d and code %q", signatures, err, test.wantSignatures, test.wantCode)
+				}
+			})
+		})
+	}
+}
+
 func TestProviderKeysFromReadNeedBase(t *testing.T) {
 	stored := command.AddIDP{Name: "ci", Issuer: "https://ci.test", Source: lifecycle.FixedKeys}
 	change := &command.Change{Body: &stored, Base: command.Base{Content: command.Marshal(stored)}}
