@@ -173,8 +173,11 @@ func Consumer(name string, in *wire.RegisterConsumer) command.ConsumerRecord {
 
 func (b *builder) registerConsumer() command.Body {
 	in := request[wire.RegisterConsumer](b)
-	key := b.signingKey(planned[command.RegisterConsumer](b).Enrolment.SigningKey)
-	return &command.RegisterConsumer{Consumer: Consumer(in.Name, in), Enrolment: command.Enrolment{SigningKey: key}}
+	plan := planned[command.RegisterConsumer](b).Enrolment
+	// The expiry is not signed. It marks that there is an enrollment, without which the registration needs
+	// no approval, and so cannot be part of a BreakGlass.
+	enrolment := command.Enrolment{ExpiresAt: plan.ExpiresAt, SigningKey: b.signingKey(plan.SigningKey)}
+	return &command.RegisterConsumer{Consumer: Consumer(in.Name, in), Enrolment: enrolment}
 }
 
 func (b *builder) updateConsumer() command.Body {

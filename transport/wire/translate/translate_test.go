@@ -56,6 +56,19 @@ func TestStatementIgnoresHostilePlan(t *testing.T) {
 	}
 }
 
+func TestSignRegistrationWithBreakGlass(t *testing.T) {
+	registration := &command.RegisterConsumer{Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: now}}
+	plan := &command.BreakGlass{Plan: command.PlanOf(registration), Reason: "outage"}
+	signable, err := translate.Command(translate.Request{Path: wire.PathConsumers, Body: []byte(`{"name":"web"}`), BreakGlass: "outage", Now: now},
+		&wire.SigningInputs{Kind: uint16(plan.Kind()), Plan: command.Marshal(plan)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text, err := signable.Statement(); err != nil || !strings.Contains(string(text), "break-glass-reason: outage\n") {
+		t.Errorf("got error %v and the statement\n%s", err, text)
+	}
+}
+
 func TestHostilePlanIsNotSigned(t *testing.T) {
 	id := strings.Repeat("a", 64)
 	resume := &command.ResumeVersion{Key: "ci", Version: 1}
