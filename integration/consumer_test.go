@@ -36,8 +36,12 @@ type verifier struct {
 func (c *lab) verifierOf(name string, class lifecycle.ConsumerClass, expect int, at *node) *verifier {
 	c.t.Helper()
 	v := &verifier{c: c, name: name, web: c.bare()}
-	var reg wire.ConsumerRegistration
-	c.asAdmin(v.web, c.leader(), "POST", wire.PathConsumers, wire.RegisterConsumer{Name: name, Owner: "deploy@example.com", Class: class, Expect: expect, Keys: []string{"ci"}}, &reg)
+	admin := c.patientClient(patience, c.leader()) // the response to a retry would lack the enrollment token
+	defer admin.Close()
+	reg, err := admin.RegisterConsumer(ctx(c.t), wire.RegisterConsumer{Name: name, Owner: "deploy@example.com", Class: class, Expect: expect, Keys: []string{"ci"}})
+	if err != nil {
+		c.t.Fatalf("register %s: %v", name, err)
+	}
 	var e wire.Enrolled
 	if err := exchange(v.web, at, "", "POST", wire.Path(wire.PathEnrolConsumer, name), wire.Enrol{EnrolmentToken: reg.EnrolmentToken}, &e); err != nil {
 		c.t.Fatalf("enrol %s: %v", name, err)
@@ -58,22 +62,6 @@ func (c *lab) bare() *http.Client {
 	web := &http.Client{Timeout: patience, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}}}
 	c.t.Cleanup(web.CloseIdleConnections)
 	return web
-}
-
-// asAdmin sends a request with a fresh token of the first admin.
-func (c *lab) asAdmin(web *http.Client, at *node, method, path string, in, out any) {
-	c.t.Helper()
-	who, err := c.admin.WhoAmI(ctx(c.t))
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	token, err := c.admin.CreateToken(ctx(c.t), wire.CreateToken{Principal: who.Principal, TTL: lifecycle.Hour})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	if err := exchange(web, at, token.Secret, method, path, in, out); err != nil {
-		c.t.Fatalf("%s %s at %s: %v", method, path, at.name, err)
-	}
 }
 
 // exchange is one request to a node's API; a refusal is a *wire.Error.
@@ -278,8 +266,10 @@ func TestRotationWaitsForConsumers(t *testing.T) {
 
 	// The next rotation waits again; a waiver lets it pass.
 	c.rotate(3)
-	var op wire.Operation
-	c.asAdmin(eu.web, c.leader(), "POST", wire.Path(wire.PathWaiveConsumer, "deploy-eu"), wire.WaiveConsumer{Key: "ci", Version: 3, Gate: lifecycle.GateActivate, Comment: "the region is down"}, &op)
+	waiver := wire.WaiveConsumer{Key: "ci", Version: 3, Gate: lifecycle.GateActivate, Comment: "the region is down"}
+	if _, err := c.admin.WaiveConsumer(ctx(t), "deploy-eu", waiver); err != nil {
+		t.Fatal(err)
+	}
 	c.active(3)
 
 	// An adviser that only fetches is seen, weakly.

@@ -131,7 +131,8 @@ func (c *lab) stopsAlone(n *node) {
 	}
 }
 
-// rebuild brings a stopped node back as a new incarnation: first without a vote.
+// rebuild brings a stopped node back as a new incarnation. It enters Raft without a vote, and the leader
+// restores the vote once the node has caught up.
 func (c *lab) rebuild(n *node) {
 	t := c.t
 	t.Helper()
@@ -140,21 +141,28 @@ func (c *lab) rebuild(n *node) {
 		t.Fatalf("show %s: %v", n.name, err)
 	}
 	kid := instance(c, "ci", 1, n).KID
+	restoredVotes := func() (count int) {
+		for _, m := range c.others(n) {
+			count += strings.Count(m.Text(), `msg="restore a Raft vote that the node table lists`)
+		}
+		return count
+	}
+	restoredBefore := restoredVotes()
 	must(t, nil, "node", "rebuild", "--config", n.config)
 	n.start(t)
 	c.waitReady(n, "")
-	eventually(t, 20*time.Second, n.name+" is a new incarnation without a vote", func() string {
+	eventually(t, 20*time.Second, n.name+" is a new incarnation that has regained its vote", func() string {
 		switch now, err := c.admin.Node(ctx(t), n.name); {
 		case err != nil:
 			return err.Error()
 		case now.Incarnation == before.Incarnation:
 			return "the cluster knows the old incarnation"
-		case slices.Contains(now.Roles, "voter"):
-			return "it has a vote"
+		case restoredVotes() == restoredBefore:
+			return "no leader has found it without a Raft vote, and restored that"
 		}
 		return ""
 	})
-	c.promote(n)
+	c.promote(n) // as in the runbook
 	now, err := c.admin.Node(ctx(t), n.name)
 	if err != nil || !slices.Contains(now.Roles, "voter") || now.ID != before.ID {
 		t.Errorf("after promote %s is %+v, %v", n.name, now, err)

@@ -118,6 +118,8 @@ func runRevocationCases(t *testing.T, cases []revocationCase) {
 	m := newRecoveryModel(t, rand.New(rand.NewPCG(1, 0)))
 	m.survivor = m.nodes[0]
 	checkCasesAreComplete(m)
+	// The source of a signed change is the key that signed it. Only an unsigned one derives from a JWT or a login token.
+	m.cli("cluster", "set", "signed_changes=optional", bypassApproval)
 
 	profile := []byte("extended_usage = [\"serverAuth\"]\n[[names]]\nrequester = \"*\"\ndns = [\"*.corp.test\"]\n")
 	m.cli("profile", "set", derivedProfile, "--file", m.writeFile("profile.toml", profile))

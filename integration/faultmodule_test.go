@@ -90,7 +90,7 @@ func (f *faultyModule) crash() {
 func (d *devCluster) faultyToken() {
 	t := d.t
 	t.Helper()
-	d.must("key", "create", "other", "--purpose", "artifact", "--alg", "ES256", "--owner", "lab@example.com", "--reason", "integration test")
+	d.must("key", "create", "other", "--purpose", "artifact", "--custody", "distributed", "--alg", "ES256", "--owner", "lab@example.com", "--reason", "integration test")
 	f := d.withFaultyModule()
 	d.must("sign", "other", "--in", d.path("release.tar"), "--out", d.path("other.sig"), "--addr", d.addr(2)) // so that there is a handle to take for another
 	f.with("corrupt", 1)

@@ -20,12 +20,13 @@ import (
 
 // TestSoftHSMCluster: three nodes on three tokens. One gets a wrong PIN, then loses its
 // token, then gets an empty one: it says why it does not sign, asks the token once, and
-// makes no key of its own accord.
+// makes no signing key of its own accord. The keys that remain in use are distributed, because a node
+// would receive a shared key again.
 func TestSoftHSMCluster(t *testing.T) {
 	t.Parallel()
 	needSoftHSM(t)
 	d := startDev(t, "pkcs11")
-	d.must("key", "create", "ci", "--purpose", "artifact", "--alg", "ES256", "--owner", "lab@example.com", "--reason", "integration test")
+	d.must("key", "create", "ci", "--purpose", "artifact", "--custody", "distributed", "--alg", "ES256", "--owner", "lab@example.com", "--reason", "integration test")
 	file := d.path("release.tar")
 	if err := os.WriteFile(file, []byte("what is released"), 0o600); err != nil {
 		t.Fatal(err)
@@ -45,6 +46,12 @@ func TestSoftHSMCluster(t *testing.T) {
 func isDataObject(file string) bool {
 	b, err := os.ReadFile(file)
 	return err == nil && bytes.Contains(b, []byte("\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00"))
+}
+
+// isRSAKey reports whether a file of SoftHSM has an object whose CKA_KEY_TYPE (0x100) is CKK_RSA (0).
+func isRSAKey(file string) bool {
+	b, err := os.ReadFile(file)
+	return err == nil && bytes.Contains(b, []byte("\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00"))
 }
 
 func (d *devCluster) pinsStayHidden() {
@@ -216,6 +223,7 @@ func (d *devCluster) wipedToken(file string) {
 	})
 	objects, err := filepath.Glob(filepath.Join(tokens, "*", "*-*.object"))
 	objects = slices.DeleteFunc(objects, isDataObject) // the rollback guard
+	objects = slices.DeleteFunc(objects, isRSAKey)     // the transport key; this test's signing keys are ES256
 	if err != nil || len(objects) != 0 {
 		t.Errorf("in the empty token there are the keys %v now, %v", objects, err)
 	}

@@ -124,8 +124,12 @@ func TestStolenFollower(t *testing.T) {
 	if now := instance(c, "ci", 1, victim); now.KID != theirs.KID || now.Condition != lifecycle.Ready {
 		t.Errorf("the victim's instance was %+v and is %+v", theirs, now)
 	}
-	// Of itself a node may say what it likes, and it is said in its own name.
-	if err := callNode(th, leadID, "report-condition", command.ReportCondition{Key: "ci", Version: 1, Node: th.id, Condition: lifecycle.Lost, Detail: "says the thief"}); err != nil {
+	// Of itself a node may say what it likes, and it is said in its own name. A thief could sign
+	// the report with the stolen key, but callNode sends no signature.
+	report := command.ReportCondition{Key: "ci", Version: 1, Node: th.id, Condition: lifecycle.Lost, Detail: "says the thief"}
+	th.refused("an unsigned report about itself", callNode(th, leadID, "report-condition", report), "has not signed the command")
+	must(t, c.adminEnvFor(lead), "cluster", "set", "signed_changes=optional")
+	if err := callNode(th, leadID, "report-condition", report); err != nil {
 		t.Errorf("a report about itself: %v", err)
 	}
 	recordedInAudit(t, c, lead, stolen.name)

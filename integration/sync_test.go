@@ -19,7 +19,8 @@ import (
 )
 
 // TestSyncsPerWrite counts disk syncs under strace: a lone write costs at most two of
-// the Raft store on each node, and one of the audit journal on the node that decides.
+// the Raft store on each node. The node that decides syncs its audit journal once for each request,
+// and a signed change has two: the first fetches what to sign.
 // The state file is synced off that path.
 func TestSyncsPerWrite(t *testing.T) {
 	t.Parallel()
@@ -48,6 +49,7 @@ func countSyncs(t *testing.T, c *lab) bool {
 	lead := c.leader()
 	c.agree()
 	before := position(t, c, lead) // what the cluster writes while strace attaches counts, too
+	began := time.Now()
 	traces := map[*node]*tracer{}
 	for _, n := range c.nodes {
 		traces[n] = trace(t, n)
@@ -63,6 +65,8 @@ func countSyncs(t *testing.T, c *lab) bool {
 	for _, n := range c.nodes {
 		synced[n] = traces[n].end(t)
 	}
+	// Every two seconds, the store copies new entries to bbolt with two syncs. A slow run has more of these.
+	copies := int(time.Since(began)/(2*time.Second)) + 1
 	if c.leader() != lead {
 		return false
 	}
@@ -73,10 +77,10 @@ func countSyncs(t *testing.T, c *lab) bool {
 	for _, n := range c.nodes {
 		t.Logf("%s (leads: %v): %d entries, syncs %v", n.name, n == lead, entries, synced[n])
 		raft, audit := synced[n]["raft"], synced[n]["audit"]
-		if raft == 0 || raft > 2*entries {
+		if raft == 0 || raft > entries+max(entries, 2*copies) {
 			t.Errorf("%s synced its Raft store %d times for %d entries", n.name, raft, entries)
 		}
-		if n == lead && (audit == 0 || audit > entries+2) { // the journal also notes things of its own, such as settled certificates
+		if n == lead && (audit == 0 || audit > entries+writes+2) { // the journal also notes things of its own, such as settled certificates
 			t.Errorf("%s synced its audit journal %d times for %d entries", n.name, audit, entries)
 		}
 		if n != lead && audit > entries/2 {
