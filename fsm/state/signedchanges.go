@@ -5,6 +5,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 )
 
@@ -53,7 +54,7 @@ func (x *tx) pendingSwitch(now lifecycle.Instant) *PendingSwitch {
 			pending.Earliest = max(pending.Earliest, end)
 			pending.Unsigned = append(pending.Unsigned, p.Name)
 		}
-		if administers(p.Grants) && x.stillSigns(p, history.SignedWith, now) {
+		if administers(p.Grants) && p.Name != x.offlineAdmin() && x.stillSigns(p, history.SignedWith, now) {
 			pending.AdminSigns = true
 		}
 	}
@@ -61,7 +62,8 @@ func (x *tx) pendingSwitch(now lifecycle.Instant) *PendingSwitch {
 }
 
 // stillSigns reports whether p, whose last signature was made with signedWith, still has that key, or has
-// a token with a key that will not expire soon.
+// a token with a key that will not expire soon. A token's key cannot authorize a recovery, so it counts
+// only beside a kit, which can.
 func (x *tx) stillSigns(p *lifecycle.Principal, signedWith string, now lifecycle.Instant) bool {
 	key, err := sshsig.ParseAuthorizedKey(signedWith)
 	if err != nil || p.SSOOnly {
@@ -69,6 +71,9 @@ func (x *tx) stillSigns(p *lifecycle.Principal, signedWith string, now lifecycle
 	}
 	if hasOwnKey(x.withoutBlockedKeys(p), key) {
 		return true
+	}
+	if x.Cluster().Kit == nil {
+		return false
 	}
 	return slices.ContainsFunc(list[lifecycle.Token](x.freeze(), TableTokens, ""), func(t *lifecycle.Token) bool {
 		return t.Principal == p.Name && t.SignsChanges(now.Add(lastingToken))
@@ -78,10 +83,10 @@ func (x *tx) stillSigns(p *lifecycle.Principal, signedWith string, now lifecycle
 // recordSigning updates the actor's history before the handler of a command runs. If the handler
 // refuses the command, the update is discarded with it.
 func (x *tx) recordSigning(body command.Body) {
-	if !x.awaitsSwitch() || x.principal(x.head.Actor) == nil {
+	if !x.awaitsSwitch() {
 		return
 	}
-	if body.Kind() == command.KindBeginEpoch || declared(body).classOf(x, body) != ClassCaller {
+	if p := x.principal(x.head.Actor); p == nil || !x.willNeedSignature(p, body) {
 		return
 	}
 	history := lifecycle.SigningHistory{Principal: x.head.Actor}
@@ -94,6 +99,20 @@ func (x *tx) recordSigning(body command.Body) {
 		history.SignedWith = key.String()
 	}
 	put(x, TableSigningHistory, history.Principal, &history)
+}
+
+// willNeedSignature reports whether p would have to sign a command after the switch.
+func (x *tx) willNeedSignature(p *lifecycle.Principal, body command.Body) bool {
+	switch c := body.(type) {
+	case *command.BeginEpoch: // its signature is not in the header
+		return false
+	case *command.AddToken:
+		// Apply accepts an admin's unsigned token for itself, but the leader refuses the request.
+		if c.Label != lifecycle.SessionLabel && permission.Holds(p, permission.TokenEdit, "") {
+			return true
+		}
+	}
+	return declared(body).classOf(x, body) == ClassCaller
 }
 
 // dropSigningHistory deletes the history once signed_changes has a value.

@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"crypto/sha256"
 	"slices"
 	"testing"
 	"time"
@@ -113,4 +114,13 @@ func TestOmittedSignedChangesKeepsItsValue(t *testing.T) {
 	if o := l.Signed(t, &command.SetSettings{Settings: settings}); !o.OK() || !l.View().Cluster().Settings.RequiresSignatures() {
 		t.Errorf("signed_changes is %q (%v)", l.View().Cluster().Settings.SignedChanges, o.Err())
 	}
+}
+
+func TestAdminsUnsignedTokenDelaysTheSwitch(t *testing.T) {
+	c := newUpgradedCluster(t)
+	c.signed(addAuditor("first"))
+	c.passDays(29)
+	c.Must(t, &command.AddToken{ID: "rotated-token", Principal: ledgertest.Admin, Hash: make([]byte, sha256.Size), ExpiresAt: c.Clock().At().Add(lifecycle.Day)})
+	c.passDays(2)
+	c.expectSwitch("two days after a job rotated its token", false)
 }
