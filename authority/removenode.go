@@ -145,6 +145,11 @@ func (s *Service) prepareRemoval(ctx context.Context, req Request, n *lifecycle.
 	if !spec.Compromised && !req.DryRun && s.full() {
 		return ErrFull
 	}
+	// A caller who cannot sign the removal could not release the node from its quarantine either.
+	if v := s.View(); !spec.Compromised && !req.DryRun && cannotSign(v, req.Caller) {
+		return Refuse(state.SignatureRequired, "use a client certificate, an SSH key, or a token from chancery token create --out FILE",
+			"removing a node requires your signature, and you have no key to sign with")
+	}
 	if isSelf {
 		return s.handOverLeadership(ctx, req, n, "remove")
 	}
@@ -154,6 +159,12 @@ func (s *Service) prepareRemoval(ctx context.Context, req Request, n *lifecycle.
 		return nil
 	}
 	return s.stopNode(ctx, req, n, spec)
+}
+
+// cannotSign reports whether changes must be signed, and the caller has no key for that.
+func cannotSign(v *state.View, caller Caller) bool {
+	p := v.Principal(caller.Principal)
+	return v.Cluster().Settings.RequiresSignatures() && p != nil && !p.CanSignChanges() && caller.TokenKey(v) == ""
 }
 
 // quarantineInstead quarantines a compromised node whose removal was refused, and returns the refusal.

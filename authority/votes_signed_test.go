@@ -117,3 +117,14 @@ func TestRescueCountsOnlySignedConfirmations(t *testing.T) {
 		t.Errorf("the key belongs to %+v", p)
 	}
 }
+
+func TestRemovalWithoutASigningKeyChangesNothing(t *testing.T) {
+	l, nodes, _, s := newSignedVoters(t)
+	l.Signed(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "keyless", Kind: lifecycle.Service, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}}})
+	spare := nodes[3]
+	_, err := s.RemoveNode(ctx, as("keyless"), authority.RemoveSpec{Node: spare.Name})
+	code(t, err, "signature_required")
+	if status := l.View().Node(spare.ID).Status; status != lifecycle.Member {
+		t.Errorf("the node is %s", status)
+	}
+}
