@@ -162,6 +162,14 @@ func (r *Reconciler) reportMissing(ctx context.Context, h holding) int {
 	if pending, ok := errors.AsType[*hsm.PendingDeletion](err); ok {
 		why = printable(pending.Error() + "; to keep the key pair, cancel the deletion and enable the key")
 	}
+	// An admin responds to the report with a rotation, which must not use a transport key that is lost too.
+	if h.i.StoreCondition() != lifecycle.Lost {
+		if err := r.withdrawLostReusableKey(ctx); err != nil {
+			r.unreported = true
+			r.Log.Warn("condition not reported", "key", h.i.Key, "version", h.i.Version, "reason", why, "err", err)
+			return 1
+		}
+	}
 	r.report(ctx, h, lifecycle.Lost, why)
 	return 1
 }

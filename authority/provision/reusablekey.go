@@ -130,6 +130,38 @@ func (r *Reconciler) advanceReusableKey(ctx context.Context, view *state.View, s
 	return nil
 }
 
+// withdrawLostReusableKey clears the node's registration if the key store no longer has that transport
+// key. Otherwise, a version that is created before the next key is generated could not reach this node.
+func (r *Reconciler) withdrawLostReusableKey(ctx context.Context) error {
+	store := r.reusingCustodian()
+	if store == nil || r.Ledger.View().Cluster().EscrowKey() == nil {
+		return nil
+	}
+	ctx, cancel := withDeviceTimeout(ctx)
+	defer cancel()
+	fresh, err := r.Ledger.Read(ctx, ledger.Freshness{Level: ledger.Linearizable})
+	if err != nil {
+		return fmt.Errorf("read the registered transport key: %w", err)
+	}
+	registered := fresh.UsableTransportKey(r.Ledger.NodeID())
+	if registered == nil {
+		return nil
+	}
+	stored, err := store.TransportKeys(ctx)
+	if err != nil { // a faulty key store must not hold up the caller's report of a loss
+		r.Log.Warn("cannot list transport keys", "err", err)
+		return nil
+	}
+	if slices.Contains(stored, hsm.ObjectID(registered.ID)) {
+		return nil
+	}
+	r.reusable.tested = false // or the empty registration would mean that the key store cannot have such a key
+	if _, err := r.Reporter.Propose(ctx, &command.RegisterTransportKey{Node: registered.Node, Obstacle: registered.Obstacle}); err != nil {
+		return fmt.Errorf("withdraw the transport key: %w", err)
+	}
+	return nil
+}
+
 // expiry returns when the node replaces its registered key.
 func (k *reusableKey) expiry(registered *lifecycle.ReusableTransportKey, now time.Time) time.Time {
 	if registered.FirstUsedAt != 0 {

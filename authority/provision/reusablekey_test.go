@@ -99,6 +99,25 @@ func TestLostTransportKeyIsReplaced(t *testing.T) {
 	c.wantSigns(n, 1)
 }
 
+// The admin rotates as soon as the loss is reported, before the node has generated another transport key.
+func TestRotationReachesWipedKeyStore(t *testing.T) {
+	c := newKitCluster(t)
+	c.settle()
+	c.create(nil)
+	c.settle()
+	n := c.nodes[0]
+	clear(n.token.transport)
+	clear(n.token.keys)
+	n.r.inventory(t.Context(), c.View(), n.r.holdings.update(c.View(), n.id))
+	if i := c.View().Instance(sharedKey, 1, n.id); i.Condition != lifecycle.Lost {
+		t.Fatalf("got the instance %+v, want a lost one", i)
+	}
+	c.ok(c.Rotate(t.Context(), asAdmin, authority.RotateSpec{Key: sharedKey}))
+	c.settle()
+	c.after(2 * lifecycle.Day)
+	c.wantSigns(n, 2)
+}
+
 func TestOnlyOwnTransportKeysAreDestroyed(t *testing.T) {
 	c := newKitCluster(t)
 	n := c.nodes[0]
