@@ -289,6 +289,15 @@ func TestPeerRebuild(t *testing.T) {
 	if got := strings.Join(f.members.calls, ", "); got != want || fresh.Voter {
 		t.Errorf("%s\nwant %s", got, want)
 	}
+
+	// The node repeats the update until it has the state. A new revision would void a signed promotion.
+	if _, err := f.service.Peer(f.node2, "").UpdateNode(ctx, up); err != nil || f.ledger.View().Node(f.node2).Rev != fresh.Rev {
+		t.Errorf("a repeated update failed or changed the node's row: %v", err)
+	}
+	up.Version = "v3"
+	if _, err := f.service.Peer(f.node2, "").UpdateNode(ctx, up); err != nil || f.ledger.View().Node(f.node2).Version != "v3" {
+		t.Errorf("a new version with the same incarnation was not recorded: %v", err)
+	}
 }
 
 func TestTokens(t *testing.T) {

@@ -104,6 +104,10 @@ func (p *Peer) UpdateNode(ctx context.Context, c *command.UpdateNode) (state.Out
 	if err != nil {
 		return state.Outcome{}, err
 	}
+	if repeatsIncarnation(c, n) {
+		// Each entry would void the signature of a promotion that is waiting for this node to catch up.
+		return state.Outcome{Subject: n.Name}, nil
+	}
 	if c.Incarnation == "" || c.Incarnation == n.Incarnation {
 		return p.s.proposeStatement(ctx, n, c, p.signature)
 	}
@@ -125,4 +129,12 @@ func (p *Peer) UpdateNode(ctx context.Context, c *command.UpdateNode) (state.Out
 		return o, fmt.Errorf("add the rebuilt server: %w", err)
 	}
 	return o, nil
+}
+
+// repeatsIncarnation reports whether c has the incarnation and all other values that the node's row
+// already has. A new or rebuilt node sends such updates until it has received the state.
+func repeatsIncarnation(c *command.UpdateNode, n *lifecycle.Node) bool {
+	samePlace := c.Addrs == n.Addrs && c.Region == n.Region
+	sameSoftware := c.MaxFormat == n.MaxFormat && c.Version == n.Version && c.Driver == n.Driver
+	return c.Incarnation == n.Incarnation && samePlace && sameSoftware && len(c.IdentityKey) == 0
 }
