@@ -20,7 +20,7 @@ import (
 // node killed.
 func TestACMEClients(t *testing.T) {
 	t.Parallel()
-	s := startACME(t)
+	s := startACME(t, "--custody", "distributed") // so that one node's key can be revoked
 	for i, node := range s.nodes {
 		s.certbot(node, fmt.Sprintf("node%d", i+1))
 	}
@@ -51,7 +51,8 @@ type acmeShell struct {
 }
 
 // startACME starts a cluster whose issuer corp speaks ACME; web-01 may have names under corp.test.
-func startACME(t *testing.T) *acmeShell {
+// The flags are for the creation of the issuer.
+func startACME(t *testing.T, flags ...string) *acmeShell {
 	t.Helper()
 	s := &acmeShell{T: t, dir: t.TempDir(), env: append(os.Environ(), startCluster(t)...)}
 	for _, kv := range s.env {
@@ -67,7 +68,7 @@ func startACME(t *testing.T) *acmeShell {
 			}
 		}
 	}
-	s.run(`chancery issuer create corp --node n1 --owner pki@example.com --reason 'internal TLS'
+	s.run(`chancery issuer create corp --node n1 --owner pki@example.com --reason 'internal TLS' ` + strings.Join(flags, " ") + `
 until chancery issuer show corp --roots root.pem && chancery issuer show corp -o json | jq -e '[.instances[] | .subject != null] | all'; do sleep 0.2; done
 cat > web.json <<END
 {"usage": ["digitalSignature", "keyEncipherment"], "extended_usage": ["serverAuth"], "keys": ["P-256", "RSA-2048"], "default_validity": "30d", "max_validity": "90d",

@@ -39,7 +39,7 @@ func TestConsole(t *testing.T) {
 		chancery key create web --purpose token --owner auth@example.com --reason 'session tokens'
 		chancery key create apt --purpose artifact --custody shared --no-escrow --owner release-engineering@example.com --reason 'sign the apt repository before each deployment'
 		chancery consumer register deploy --key ci --owner deploy@example.com
-		chancery issuer create corp --owner pki@example.com --reason 'internal TLS' --permit-dns corp.test --node n3
+		chancery issuer create corp --custody distributed --owner pki@example.com --reason 'internal TLS' --permit-dns corp.test --node n3
 		chancery cert issue --issuer corp --dns vpn.corp.test --ttl 48h --out vpn.pem --key-out vpn.key
 		ssh-keygen -q -t ed25519 -N '' -f ann
 		chancery principal add ann --ssh-key ann.pub --role approver
