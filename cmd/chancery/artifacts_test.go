@@ -29,6 +29,14 @@ func TestArtifactSigners(t *testing.T) {
 			t.Fatalf("%s\n%v, wanted %q\n%s", script, err, says, out)
 		}
 	}
+	var publics []string
+	for _, node := range s.nodes {
+		publics = append(publics, "http://"+node)
+	}
+	// osslsigncode tries only the first CRL address, which would otherwise be that of the node that
+	// happened to certify a key pair.
+	proxy := balance(t, publics)
+	s.run("chancery cluster set public_url=" + proxy)
 	s.run(`chancery key create tsa --purpose timestamp --issuer corp --owner o --reason r
 chancery key create app --purpose code --alg RS256 --timeout 10m --issuer corp --owner o --reason r
 curl -sS "${CHANCERY_PUBLIC%%,*}/issuers/corp/chain.pem" -o chain.pem
@@ -54,10 +62,8 @@ osslsigncode verify -CAfile root.pem -TSA-CAfile root.pem -in b.exe`
 		return `. ./` + agent + `; cp a.jar b.jar
 jarsigner -keystore NONE -storetype PKCS11 -storepass '' -addprovider SunPKCS11 -providerArg java.cfg -tsa ` + at + `/tsa/tsa b.jar app`
 	}
-	var publics []string
 	for i, node := range s.nodes {
-		at, name := "http://"+node, fmt.Sprintf("agent%d", i+1)
-		publics = append(publics, at)
+		at, name := publics[i], fmt.Sprintf("agent%d", i+1)
 		agent(name, fmt.Sprintf("$N%d", i+1))
 		s.run(openssl(at))
 		s.run(windows(name, at))
@@ -75,7 +81,6 @@ until chancery report dependents tsa -o json | jq -e '[.items[] | select(.kind =
 	fails("the instance of tsa version 1", `chancery cert revoke --all --yes --issuer corp --profile timestamp --reason certificateHold
 for at in `+strings.Join(publics, " ")+`; do `+openssl("$at")+` && exit 0; done; exit 1`)
 	s.run(`chancery cert release $(chancery cert list --issuer corp --profile timestamp -o csv | sed 1d | cut -d, -f1)`)
-	proxy := balance(t, publics)
 	agent("spread", spreadAPI(t, s.env))
 	s.run(`chancery dev kill 2 --dir "$DEV"`)
 	for range publics {
@@ -103,7 +108,13 @@ func balance(t *testing.T, nodes []string) string {
 		}
 		first := turn.Add(1)
 		for i := range uint64(len(nodes)) {
-			answer, err := http.Post(nodes[(first+i)%uint64(len(nodes))]+r.URL.Path, r.Header.Get("Content-Type"), bytes.NewReader(body))
+			request, err := http.NewRequestWithContext(r.Context(), r.Method, nodes[(first+i)%uint64(len(nodes))]+r.URL.Path, bytes.NewReader(body))
+			if err != nil {
+				t.Error(err)
+				break
+			}
+			request.Header.Set("Content-Type", r.Header.Get("Content-Type"))
+			answer, err := http.DefaultClient.Do(request)
 			if err != nil {
 				continue
 			}
