@@ -10,11 +10,11 @@ shows() {
 	}
 }
 
-# create_keys [FLAG]... passes the flags to the creation of the issuer corp.
+# create_keys [CORP_CUSTODY [RELEASE_CUSTODY]] leaves an omitted custody to the cluster.
 create_keys() {
-	chancery key create release --purpose artifact --owner release@example.com --reason releases
+	chancery key create release --purpose artifact --owner release@example.com --reason releases ${2:+--custody "$2"}
 	chancery issuer create corp-root --root --node n1 --owner pki@example.com --reason TLS
-	chancery issuer create corp --parent corp-root --owner pki@example.com --reason TLS "$@"
+	chancery issuer create corp --parent corp-root --owner pki@example.com --reason TLS ${1:+--custody "$1"}
 	echo '{"lead": "1s"}' >lead.json
 	chancery key policy set corp --policy lead.json
 	chancery key policy set release --policy lead.json
