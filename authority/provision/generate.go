@@ -38,6 +38,35 @@ func (r *Reconciler) generate(ctx context.Context, h holding) {
 	}
 }
 
+// makePairsDuring runs a slow call to the key store on another goroutine, and waits for it. Meanwhile it
+// generates the key pairs that are quick to make. A new version waits only briefly for this node, which
+// could otherwise not sign with it before the key's pre-publication period has passed.
+// Of the fields that the goroutine of Run owns, slowCall may use only r.reusable.
+func (r *Reconciler) makePairsDuring(ctx context.Context, slowCall func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		slowCall()
+	}()
+	took := maps.Clone(r.took)
+	defer func() { r.took = took }() // a device may queue the key pairs behind slowCall, which does not make them slow
+	for {
+		select {
+		case <-done:
+			return
+		case <-time.After(turnEvery):
+		}
+		view := r.Ledger.View()
+		r.outdated = false
+		for _, h := range r.holdings.update(view, r.Ledger.NodeID()) {
+			if ctx.Err() == nil && h.toMake() && !r.isSlow(h.k) {
+				r.reconcileInstance(ctx, view, h)
+			}
+		}
+		r.finishRegistration(ctx)
+	}
+}
+
 // makePairs makes the key pairs that generate has collected.
 func (r *Reconciler) makePairs(ctx context.Context) {
 	list, view := r.collected, r.Ledger.View()

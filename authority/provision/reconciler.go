@@ -250,7 +250,7 @@ func (r *Reconciler) pass(ctx context.Context) time.Duration {
 		r.inventory(ctx, view, mine)
 	}
 	r.pruneProblems(mine)
-	r.reconcileReusableKey(ctx, view, full)
+	r.makePairsDuring(ctx, func() { r.reconcileReusableKey(ctx, view, full) })
 	r.reconcileTransfers(ctx, r.Ledger.View())
 	for _, h := range mine {
 		if ctx.Err() != nil {

@@ -235,6 +235,33 @@ func TestOneHolderSignsWhileSeveralKeysAreShared(t *testing.T) {
 	})
 }
 
+func TestKeyPairDoesNotWaitForReusableTransportKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newKitCluster(t)
+		n := c.nodes[0]
+		n.store = hsmtest.NewFault(hsmtest.Soft(t))
+		release := n.store.Hang(hsmtest.OpTransportKey)
+		defer release()
+		c.start(n)
+		ctx, cancel := context.WithCancel(t.Context())
+		go n.r.Run(ctx)
+		defer func() { cancel(); <-n.r.done }()
+		synctest.Wait()
+		if calls := n.store.Calls(hsmtest.OpTransportKey); calls != 1 {
+			t.Fatalf("the node has begun %d transport keys, want one", calls)
+		}
+
+		spec := keySpec("distributed", nil)
+		spec.Custody = "distributed"
+		c.ok(c.CreateKey(t.Context(), asAdmin, spec))
+		time.Sleep(2 * turnEvery)
+		synctest.Wait()
+		if i := c.View().Instance("distributed", 1, n.id); i.Condition != lifecycle.Ready {
+			t.Errorf("got the instance %+v, want a ready one", i)
+		}
+	})
+}
+
 func TestEmergencyTransferGoesFirst(t *testing.T) {
 	c := newCustodyCluster(t)
 	c.create(withEscrow())
