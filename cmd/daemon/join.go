@@ -151,7 +151,8 @@ func readTokenFile(path string) (string, error) {
 // answers to the leader, and waits while there is none. A request may be repeated: a node that
 // is a member already gets the same answer.
 func askToJoin(ctx context.Context, voters []string, ask func(addr string) (joinResponse, error)) (joinResponse, error) {
-	last := errors.New("no address in the token")
+	errNoAddress := errors.New("no address in the token")
+	last := errNoAddress
 	for {
 		for _, addr := range voters {
 			for hops := 0; addr != "" && hops < 3; hops++ {
@@ -162,6 +163,8 @@ func askToJoin(ctx context.Context, voters []string, ask func(addr string) (join
 				switch {
 				case err != nil && resp.Error != "" && !resp.Retry:
 					return resp, err
+				case err != nil && ctx.Err() != nil && !errors.Is(last, errNoAddress):
+					addr = "" // the deadline has cut this attempt short, so an earlier error explains more
 				case err != nil:
 					last, addr = err, ""
 				case resp.Leader != "":
