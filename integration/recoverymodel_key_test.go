@@ -288,7 +288,8 @@ func pausedNodeSubject(m *recoveryModel, s *trustSubject) {
 }
 
 func removedNodeSubject(m *recoveryModel, s *trustSubject) {
-	n := m.join()
+	n := m.layOut()
+	m.enrol(n, client.BreakGlass("model"))
 	m.nodes, m.retired = m.others(n), append(m.retired, n)
 	m.reconnect(m.nodes...)
 	s.steps = []trustStep{{review: planItem{lifecycle.NodeRemoved, n.name + ","}, do: func() {
