@@ -72,6 +72,9 @@ func (p *Peer) BindCACert(ctx context.Context, c *command.BindCACert) (state.Out
 	if err := checkName(p.s.View(), c); err != nil {
 		return state.Outcome{}, err
 	}
+	if err := checkSharedRootIsDue(p.s.View(), c, p.s.Now()); err != nil {
+		return state.Outcome{}, err
+	}
 	return p.s.proposeStatement(ctx, n, c, p.signature)
 }
 

@@ -337,6 +337,20 @@ func checkName(v *state.View, c *command.BindCACert) error {
 	return nil
 }
 
+// checkSharedRootIsDue refuses to replace the certificate of a shared root before it is due. Two holders
+// can sign it at the same time, and verifiers may already have the certificate that was stored first.
+func checkSharedRootIsDue(v *state.View, c *command.BindCACert, now lifecycle.Instant) error {
+	have := v.CACert(c.Issuer, c.Version, c.Node)
+	if have == nil || !have.Shared() || bytes.Equal(have.DER, c.DER) {
+		return nil
+	}
+	is := v.Issuer(c.Issuer)
+	if is.Kind != lifecycle.RootIssuer || now > calimits.RenewalAt(is, have) || calimits.RootTooShort(is, have) {
+		return nil
+	}
+	return Refuse(state.AlreadyExists, "", "root %s already has a certificate, which is not due for renewal", c.Issuer)
+}
+
 // checkSignedBy verifies the signature of a CA certificate that a node sends. The state
 // machine does not verify signatures.
 func checkSignedBy(v *state.View, c *command.BindCACert, node lifecycle.NodeID) error {

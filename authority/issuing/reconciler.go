@@ -2,6 +2,7 @@ package issuing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -66,7 +67,10 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 					if have != nil && v.CACompromise(have) != nil {
 						continue // Apply refuses a new certificate for a reported key
 					}
-					for rank, holder := range v.Holders(is.Name, ver.Number) {
+					// The ranks must not change while the holders of a new root become ready.
+					holders := v.Holders(is.Name, ver.Number)
+					slices.SortStableFunc(holders, func(a, b *lifecycle.Instance) int { return cmp.Compare(a.ReadyAt, b.ReadyAt) })
+					for rank, holder := range holders {
 						if holder.Node == self && holder.MayIntroduce(ver) {
 							tasks = append(tasks, Task{Kind: "root", Issuer: is, Instance: holder, Rank: rank})
 						}

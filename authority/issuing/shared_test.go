@@ -63,6 +63,31 @@ func TestSharedCASurvivesAllButOneHolder(t *testing.T) {
 	}
 }
 
+func TestSharedRootIsReplacedOnlyWhenDue(t *testing.T) {
+	c := newSharedPKI(t)
+	first := c.ca("root")
+	v, late := c.View(), c.nodes[1]
+	task := issuing.Task{Kind: "root", Issuer: v.Issuer("root"), Instance: v.Instance("root", 1, late.id)}
+	if err := late.issuing.Do(t.Context(), v, task); err == nil || !bytes.Equal(c.ca("root").DER, first.DER) {
+		t.Fatalf("a second holder replaced the root's first certificate, or got no error: %v", err)
+	}
+
+	terms := v.Issuer("root").IssuerTerms
+	terms.CAValidity += terms.CAValidity / 10
+	must(c.SetIssuer(t.Context(), c.as("ada"), "root", terms))
+	c.run(2)
+	extended := c.ca("root")
+	if extended.NotAfter <= first.NotAfter {
+		t.Fatal("the root was not re-signed after its validity was raised")
+	}
+
+	c.log.Pass(t, time.Duration(extended.NotAfter-extended.NotBefore)*time.Millisecond/2+time.Hour)
+	c.run(2)
+	if c.ca("root").NotAfter <= extended.NotAfter {
+		t.Error("the root was not re-signed after half of its lifetime")
+	}
+}
+
 func TestSharedCRLTakeoverFromBrokenSigner(t *testing.T) {
 	c := newSharedPKI(t)
 	leaf := c.issue(c.live(), "corp")
