@@ -50,10 +50,14 @@ type reportCluster struct {
 
 	importedCA *pkitest.CA // the issuer ca-imported
 	hooks      *webhookReceiver
+
+	// unsignedChanges is held while signed_changes is optional, so that no other case ends that early.
+	unsignedChanges *sync.Mutex
 }
 
 func startReportCluster(t *testing.T, nodes int) reportCluster {
 	c := reportCluster{t: t, top: t, dir: t.TempDir(), env: map[string]string{}, nodes: nodes, hooks: &webhookReceiver{}}
+	c.unsignedChanges = new(sync.Mutex)
 	for _, kv := range startCluster(t, "--nodes", strconv.Itoa(nodes)) {
 		name, value, _ := strings.Cut(kv, "=")
 		c.env[name] = value
@@ -106,6 +110,15 @@ func (c *reportCluster) configure(settings map[string]any) {
 	text, err := json.Marshal(settings)
 	c.check(err)
 	c.must("cluster set --file " + c.writeFile("settings.json", text))
+}
+
+// withUnsignedChanges runs do while the cluster accepts changes without a signature.
+func (c *reportCluster) withUnsignedChanges(do func()) {
+	c.unsignedChanges.Lock()
+	defer c.unsignedChanges.Unlock()
+	c.must("cluster set signed_changes=optional")
+	defer c.must("cluster set signed_changes=required")
+	do()
 }
 
 // requireApprovals adds a rule for every permission that can have one.

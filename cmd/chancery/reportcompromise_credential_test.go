@@ -20,7 +20,7 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// A credentialSubject is the only credential with which a principal logs in.
+// A credentialSubject is the only credential of a principal.
 type credentialSubject struct {
 	name   string // of the principal
 	source string // part of the event that records the report
@@ -75,10 +75,9 @@ var (
 		s.register(r, "admin", "--jwt", s.name+" sub=job")
 		jwt := r.writeFile(s.name+".token", []byte(provider.Token("chancery", "sub", "job", "exp", time.Now().Add(50*time.Minute).Unix())))
 		s.use = logsInWith("--token-file", jwt)
-		// A JWT cannot sign a change.
-		r.writeSSHKey(s.name)
-		r.must("principal grant " + s.name + " --ssh-key " + s.name + ".pub")
-		return s.derive(r, "--token-file", jwt, "--sign-as", s.name)
+		// A JWT cannot sign, and a token from a signed change would be derived from the signing key.
+		r.withUnsignedChanges(func() { s.derive(r, "--token-file", jwt) })
+		return s
 	}}
 
 	acmeAccount = &subjectKind{"ACME account", func(r *reportCase) reportSubject {
