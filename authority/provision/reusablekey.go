@@ -5,8 +5,10 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -23,6 +25,9 @@ const reusableKeyLifetime = lifecycle.Minute
 
 // unusedKeyLifetime limits how long an old copy of the key store can open the envelopes of new keys.
 const unusedKeyLifetime = 24 * time.Hour
+
+// unusedKeySpread is the most by which a node replaces its unused key early.
+const unusedKeySpread = 6 * time.Hour
 
 // reusableKey is what this process remembers about the node's reusable transport key.
 type reusableKey struct {
@@ -170,7 +175,9 @@ func (k *reusableKey) expiry(registered *lifecycle.ReusableTransportKey, now tim
 	if k.registered != registered.ID {
 		k.registered, k.registeredSince = registered.ID, now
 	}
-	return k.registeredSince.Add(unusedKeyLifetime)
+	// The last bytes of the ID are random. They keep nodes that started together from generating together.
+	early := time.Duration(binary.BigEndian.Uint16(registered.ID[len(registered.ID)-2:])) * (unusedKeySpread / math.MaxUint16)
+	return k.registeredSince.Add(unusedKeyLifetime - early)
 }
 
 // waitsToGenerate reports whether a node that joined earlier has to generate its key first. An HSM may be
