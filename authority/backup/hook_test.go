@@ -105,10 +105,12 @@ func TestUploadedNeedsSnapshotAndThisHook(t *testing.T) {
 	until(t, "the upload", n.Uploaded)
 	stop()
 	<-done
-	if n.Service = New(n.Config); !n.Uploaded() {
+	n.Service = New(n.Config)
+	if !n.Uploaded() {
 		t.Error("a restart loses the success")
 	}
-	if n.Hook = []string{"/bin/true", "elsewhere"}; n.Uploaded() {
+	n.Hook = []string{"/bin/true", "elsewhere"}
+	if n.Uploaded() {
 		t.Error("another hook inherits the success")
 	}
 }
