@@ -126,7 +126,7 @@ func (p *planner) createKey(name string, e *entry[Key]) {
 	}
 	c.intent = intent
 	c.send = func(ctx context.Context, conn *client.Client, _ string, opts ...client.Option) (*wire.Operation, error) {
-		policy, err := json.Marshal(want.Policy)
+		policy, err := requestedPolicy(e, want.Policy)
 		if err != nil {
 			return nil, fmt.Errorf("encode the policy: %w", err)
 		}
@@ -141,6 +141,25 @@ func (p *planner) createKey(name string, e *entry[Key]) {
 		p.linkCertifier(c, "issuer", want.Issuer)
 	}
 	p.policyChanges = append(p.policyChanges, policyChange{c, nil, want.Policy.Approvals})
+}
+
+// requestedPolicy encodes the policy of a new key. If the file leaves the custody to the cluster, it
+// omits the defaults that depend on the custody, because the cluster may decide otherwise than planned.
+func requestedPolicy(e *entry[Key], policy lifecycle.Policy) ([]byte, error) {
+	encoded, err := json.Marshal(policy)
+	if err != nil || e.spec.Custody != "" {
+		return encoded, err
+	}
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(encoded, &fields); err != nil {
+		return nil, err
+	}
+	for _, name := range []string{"rotate_every", "destroy_retired"} { // see compose.KeyPolicy
+		if !e.set["policy."+name] {
+			delete(fields, name)
+		}
+	}
+	return json.Marshal(fields)
 }
 
 // checkNewKey validates the key that c creates, and returns the command that an approver would see.
