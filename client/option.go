@@ -39,6 +39,7 @@ type call struct {
 	stale        bool          // an old answer is accepted
 	answer       func(addr string, h http.Header)
 	signer       ssh.Signer // signs the change instead of the caller's key; nil = none
+	unshared     bool       // see RefuseSharedCA
 
 	// public calls go to public listeners. They send no credentials, and use only those parts
 	// of the answer that are signed.
@@ -59,6 +60,10 @@ func WithRequestID(id string) Option { return func(c *call) { c.requestID = id }
 
 // Plan changes nothing and returns what would happen. The request is never signed.
 func Plan() Option { return func(c *call) { c.query.Set(wire.QueryPlan, "true") } }
+
+// RefuseSharedCA keeps CreateIssuer from signing the creation of a shared CA. Use it if the request cannot
+// specify its custody, because the cluster is too old for that field.
+func RefuseSharedCA() Option { return func(c *call) { c.unshared = true } }
 
 // Signed makes the client sign a change even if the cluster does not require it. With Plan, it only
 // checks that the caller has a registered signing key.

@@ -156,6 +156,9 @@ func (c *Client) buildChange(cl *call, inputs *wire.SigningInputs) (*translate.S
 	if err != nil {
 		return nil, fmt.Errorf("sign the change: %w", err)
 	}
+	if ca, ok := signable.Change.Body.(*command.CreateIssuer); ok && cl.unshared && ca.Key.Sharing != nil {
+		return nil, errors.New("sign the change: the node planned a shared CA, which you did not request; run the command again")
+	}
 	return signable, cmp.Or(c.checkRead(cl, signable.Change), c.checkNodeNames(signable.Change))
 }
 

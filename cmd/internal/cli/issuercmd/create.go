@@ -254,6 +254,9 @@ func (cr *creation) send(in wire.CreateIssuer, opts ...client.Option) (*wire.Ope
 	if err := cr.addCustody(&in); err != nil {
 		return nil, err
 	}
+	if cr.source == nil && cr.s.String("custody") != "" { // addCustody may have believed a node's claim of an older format
+		opts = append(slices.Clip(opts), client.RefuseSharedCA())
+	}
 	op, err := cr.source.Create(cr.s, cr.c, in.Name, func(o ...client.Option) (*wire.Operation, error) {
 		return cr.c.CreateIssuer(cr.s.Ctx, in, o...)
 	}, opts...)
