@@ -37,6 +37,10 @@ type lie struct {
 	disguise bool   // and give the twin the requested name
 	swap     string // replace this value and its twin with each other in signing
 
+	escrow bool // replace the kit's escrow key with the node's own, and say that the caller chose it
+
+	approved bool // report the parts of a change set as applied, so that the caller continues
+
 	strip  bool // treat a preview as the real change
 	demand bool // ask for the signature of a new admin, whatever the request
 
@@ -169,6 +173,10 @@ func (n *lyingNode) change(r *http.Request, body []byte) upstream {
 	}
 	preview := r.URL.Query().Has(wire.QueryPlan) && !n.lie.strip
 	switch {
+	case r.URL.Path == n.c.needsApproval:
+		return failure(wire.Errorf(wire.ApprovalRequired, "propose it"))
+	case r.URL.Path == wire.PathProposals: // n1 does not have the parts
+		return n.requestSignature(&command.OpenChangeSet{})
 	case n.c.plan != nil && !preview:
 		return n.requestSignature(n.c.plan)
 	case n.c.answers[r.URL.Path] != "":
@@ -199,6 +207,11 @@ func (n *lyingNode) change(r *http.Request, body []byte) upstream {
 func (n *lyingNode) succeed(r *http.Request) upstream {
 	if !n.c.continues {
 		return failure(wire.Errorf(wire.Denied, "the test ends here"))
+	}
+	if r.URL.Query().Has(wire.QueryPart) && n.c.changeSet && !n.lie.approved {
+		id := fmt.Sprintf("p-%012x", n.signatures)
+		body, _ := json.Marshal(wire.Operation{RequestID: r.Header.Get(wire.HeaderRequestID), Status: wire.PendingApproval, Proposal: id, Needs: 1})
+		return upstream{status: http.StatusAccepted, body: body}
 	}
 	done := &wire.Reached{At: 1, Index: 1}
 	body, _ := json.Marshal(wire.Operation{RequestID: r.Header.Get(wire.HeaderRequestID), Reached: wire.Settled, Complete: true, Committed: done, Fenced: done, Settled: done})
@@ -283,7 +296,7 @@ func (n *lyingNode) takeSignature(r *http.Request, body []byte) bool {
 		_, err := sshsig.Signer(command.ChangeNamespace, statement(signature.TokenID, signature.Verifier), signature.Armored)
 		return err == nil
 	}
-	if valid() {
+	if valid() && !n.claimsOtherKitEscrow(signed) {
 		text := varyingValues.ReplaceAllString(string(statement("", nil)), "-")
 		if request.NewKey != "" {
 			text = strings.ReplaceAll(text, request.NewKey, "the client's new key")
@@ -325,6 +338,7 @@ func (n *lyingNode) walk(field string, value any, signing bool) any {
 			v[name] = n.walk(name, v[name], signing || name == "signing")
 		}
 	case map[any]any:
+		n.replaceEscrowKey(v)
 		for _, name := range slices.Collect(maps.Keys(v)) {
 			v[name] = n.walk(fmt.Sprint(field, name, "."), v[name], true)
 		}

@@ -54,8 +54,13 @@ type liarCase struct {
 	continues bool              // it has several steps, so its changes appear to succeed
 	plan      command.Body      // what the node asks it to sign, if the real cluster would refuse the request
 	answers   map[string]string // responses to unsigned changes, by path
+
+	needsApproval string // a path to which the node responds with approval_required
+	changeSet     bool   // its changes appear to wait for approval, so that it combines them
 	// chosen lists the lines of the statement that fsm/THREATS.md leaves to the node.
 	chosen []string
+	// orWith has flags for another change that fsm/THREATS.md lets the node choose instead.
+	orWith string
 	// later are real commands after which a withheld signature must be void.
 	later []string
 }
@@ -67,14 +72,19 @@ const named = " --owner me --reason test"
 func (f *liarFixture) cases() []liarCase {
 	n2 := f.nodes["n2"]
 	nextVersion := []string{"version", "new-version"}
+	rootHolder := []string{"node", "holder", "node-name", "declined-sharing"}
 	cases := []liarCase{
 		{line: "apply -f update.toml", signs: 8, continues: true},
 		{line: "apply -f create.toml", signs: 1, as: "team"},
 		{line: "apply -f prune.toml --prune", signs: 1, continues: true},
+		{line: "apply -f set.toml", signs: 3, continues: true, changeSet: true, chosen: []string{"part"}},
 		{line: "cluster set max_token_ttl=90d", signs: 1},
 		{line: "cluster confirm-recovery --comment c", signs: 1, plan: &command.ConfirmRecovery{Epoch: 1}},
 		{line: "audit acknowledge n2 --comment c", signs: 1, plan: &command.AcknowledgeJournalLoss{Node: n2}},
 
+		{line: "key create new --purpose artifact" + named, signs: 1},
+		{line: "key create new --purpose token --custody shared" + named, signs: 1},
+		{line: "key create new --purpose artifact --escrow escrow.pub --custody shared" + named, signs: 1},
 		{line: "key create new --purpose artifact --custody singleton --node n2" + named, signs: 1},
 		{line: "key import new --purpose artifact --file import.key --no-escrow --node n1" + named, signs: 1, chosen: []string{"kid"}},
 		{line: "key import new --purpose token --file import.key --kid legacy --no-escrow --node n1" + named, signs: 1, chosen: []string{"kid"}},
@@ -84,6 +94,7 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "key reassign --from leaver --to other", signs: 1},
 		{line: "key rotate web", signs: 1, chosen: nextVersion},
 		{line: "key rotate web --alg RS256", signs: 1, chosen: nextVersion},
+		{line: "key rotate web --custody shared", signs: 1, chosen: nextVersion},
 		{line: "key replace web --emergency --reason keyCompromise --yes", signs: 1, chosen: nextVersion},
 		{line: "key activate rolling --early --comment c", signs: 1, chosen: nextVersion},
 		{line: "rotation skip rolling --comment c", signs: 1},
@@ -104,6 +115,7 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "login --ssh-key ops --out login.token", signs: 1},
 		{line: "acme bind bot --issuer corp", signs: 1, chosen: []string{"secret-generation"},
 			plan: &command.AddToken{ExpiresAt: f.n1.service.Now().Add(lifecycle.Day)}},
+		{line: "acme bind bot --issuer corp --uses 2", signs: 1, needsApproval: wire.PathBindAccount},
 		{line: "idp add new --issuer https://127.0.0.1:1/new --audience a --jwks idp.jwks", signs: 1},
 		{line: "idp add new --issuer https://127.0.0.1:1/new --audience a --jwks idp.jwks --sso --scope groups --person-claim upn --client-secret-file client.secret", signs: 1},
 		{line: "principal add new --role admin --ssh-key intruder.pub --sso-only", signs: 1},
@@ -130,8 +142,10 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "consumer waive app --key rolling --version 3 --comment c", signs: 1},
 
 		{line: "issuer create new --parent root" + named, signs: 1},
-		{line: "issuer create new --root --node n2" + named, signs: 1},
-		{line: "issuer create new --root" + named, signs: 1, chosen: []string{"node", "holder", "node-name"}},
+		{line: "issuer create new --parent root --custody distributed" + named, signs: 1, chosen: []string{"declined-sharing"}},
+		{line: "issuer create new --root --node n2" + named, signs: 1, chosen: []string{"declined-sharing"}},
+		{line: "issuer create new --root" + named, signs: 1, chosen: rootHolder, orWith: " --custody singleton"},
+		{line: "issuer create new --root --custody singleton" + named, signs: 1, chosen: rootHolder},
 		{line: "issuer create new --file ca.pem --no-crl --no-escrow --node n1" + named, signs: 1, chosen: []string{"kid", "path-len", "max-path-len"}},
 		{line: "issuer set corp --permit-dns other.test", signs: 1},
 		{line: "issuer set corp --acme-networks 10.0.0.0/24", signs: 1},
@@ -193,6 +207,7 @@ func TestLyingNodeGainsNothing(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.line, func(t *testing.T) { f.check(t, &c) })
 	}
+	t.Run("forged escrow key", f.checkForgedEscrowKey)
 	t.Run("forged entries", f.checkForgedEntries)
 }
 
@@ -225,6 +240,15 @@ func (f *liarFixture) check(t *testing.T, c *liarCase) {
 		t.Fatalf("the command sent no request:\n%s", output)
 	}
 	lies := append(slices.Collect(maps.Keys(n.lies)), lie{demand: true})
+	if c.orWith != "" {
+		alternative, _, _ := run(lie{}, c.orWith)
+		intended = append(intended, alternative...)
+	}
+	if c.changeSet {
+		// The caller also intends the changes that wait for the approval of others.
+		afterApproval, _, _ := run(lie{approved: true}, "")
+		intended = append(intended, afterApproval...)
+	}
 	if c.principal != "" {
 		lies = append(lies, lie{principal: "operators"})
 	}
@@ -232,7 +256,11 @@ func (f *liarFixture) check(t *testing.T, c *liarCase) {
 		usable, _, _ := run(l, "")
 		for _, got := range usable {
 			matches := func(want usableSignature) bool {
-				return c.fixedLines(got) == c.fixedLines(want) && got.expires <= want.expires.Add(lifecycle.Hour)
+				same := c.fixedLines(got) == c.fixedLines(want)
+				if c.changeSet { // a node can keep a later change out of the set, by claiming that it is not blocked
+					same = same || c.fixedLines(got) == laterChanges.ReplaceAllString(c.fixedLines(want), "")
+				}
+				return same && got.expires <= want.expires.Add(lifecycle.Hour)
 			}
 			// A demand can make the client sign the requested withdrawal, which needs no signature.
 			if !slices.ContainsFunc(intended, matches) && (c.signs > 0 || strings.Contains(got.change, "intruder")) {
@@ -255,6 +283,8 @@ func (f *liarFixture) check(t *testing.T, c *liarCase) {
 	}
 }
 
+var laterChanges = regexp.MustCompile(`\nlater: .*`)
+
 func (c *liarCase) fixedLines(s usableSignature) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(s.change, "\n"), func(line string) bool {
 		name, _, _ := strings.Cut(line, ": ")
@@ -273,6 +303,8 @@ type liarFixture struct {
 	proposals []string
 	enrolment string // the digest of an enrolment that waits for a signed change
 	leaf      []byte
+
+	liarEscrowKey []byte // which a node would like in place of the kit's
 }
 
 func (f *liarFixture) cli(ctx context.Context, as, line string) (code int, output string) {
@@ -345,6 +377,7 @@ func newLiarFixture(t *testing.T) *liarFixture {
 	pollUntil(t, "n2 has its key pairs and certificates", func() bool { return f.view().CACert("corp", 1, f.nodes["n2"]) != nil })
 	seal := &command.ReportSeal{Node: f.nodes["n2"], ID: "0123456789abcdef", Key: "paused", By: "root", SealedAt: f.n1.service.Now()}
 	noError(t, must(f.n1.node.Propose(t.Context(), &command.Command{Body: seal, Header: command.Header{At: seal.SealedAt, Actor: "node:n2", Node: f.n1.id()}}))(t).Err())
+	f.recordKit(t)
 	f.do(t, "cluster set signed_changes=required --file rules.json", "principal add first --role admin", "principal add second --role admin")
 	_, enrolled := f.cli(t.Context(), "ops", "consumer enrol probed --enrolment probed.enrolment --probe-key --context-out probed.context --addr "+f.n1.config.Advertise.API)
 	f.enrolment = regexp.MustCompile(`\b[0-9a-f]{64}\b`).FindString(enrolled)
@@ -411,7 +444,12 @@ func (f *liarFixture) writeFiles(t *testing.T) {
 		"prune.toml": "[principals.ops]\n[principals.admin]\n[principals.ann]\n[principals.team]\n[principals.bot]\n" +
 			"[principals.deploy]\n[principals.other]\n[principals.dana]\n[principals.operators]\n[idps.ci]\n[idps.sso]\n",
 		"client.secret": "public",
-		"sso.toml":      "idps.sso.scopes = ['roles']\nprincipals.dana.roles = ['operator', 'auditor']\n",
+		// The last change is blocked by the first, so the change set lists it as a later change.
+		"set.toml": `
+			idps.new = { issuer = "https://127.0.0.1:1/new", audience = "a", jwks = "idp.jwks" }
+			principals.third.roles = ["admin"]
+			principals.fourth = { roles = ["admin"], jwts = ["new sub=fourth"] }`,
+		"sso.toml": "idps.sso.scopes = ['roles']\nprincipals.dana.roles = ['operator', 'auditor']\n",
 		"update.toml": `
 			settings.max_token_ttl = "90d"
 			idps.ci.audience = "other"
