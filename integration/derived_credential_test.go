@@ -170,7 +170,8 @@ func (h *heldCredential) revoke() {
 func (h *heldCredential) verify(n *node, when string, revoked bool) {
 	for _, kind := range derivedKinds {
 		use, ended := h.things[kind], revoked && slices.Contains(h.ends, kind)
-		ended = ended || kind.lostByRestore && when == afterRestore
+		newEpoch := when == afterRecover || when == afterRestore
+		ended = ended || (kind.lostByRestore && when == afterRestore) || (kind.endsWithEpoch && newEpoch)
 		if connection := h.connections[kind]; connection != nil {
 			use = connection
 			delete(h.connections, kind)

@@ -61,6 +61,7 @@ type derivedKind struct {
 	singleUse bool                                 // it is tried only once it must have ended
 
 	lostByRestore bool // it depends on a secret that no backup contains
+	endsWithEpoch bool // both recover and restore end it
 }
 
 var (
@@ -91,7 +92,7 @@ var consoleSession = &derivedKind{name: "a console session", route: "auth.sessio
 	return h.useToken(session.Token)
 }}
 
-var vaultLogin = &derivedKind{name: "a login of a Vault client",
+var vaultLogin = &derivedKind{name: "a login of a Vault client", endsWithEpoch: true,
 	sources: []lifecycle.SourceKind{lifecycle.FromToken, lifecycle.FromSSHKey, lifecycle.FromJWTRule, lifecycle.FromIDP, lifecycle.FromPerson},
 	derive: func(h *heldCredential) useFunc {
 		var login struct {

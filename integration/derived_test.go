@@ -35,6 +35,7 @@ var (
 )
 
 const (
+	afterRecover   = "after recover"
 	afterRestore   = "after restore"
 	derivedProfile = "derived"
 
@@ -166,7 +167,7 @@ func runRevocationCases(t *testing.T, cases []revocationCase) {
 			}
 			verify("after a restart", true)
 		})
-		verify("after recover", true)
+		verify(afterRecover, true)
 	})
 	verify(afterRestore, true)
 }
