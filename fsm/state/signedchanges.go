@@ -108,7 +108,9 @@ func (x *tx) willNeedSignature(p *lifecycle.Principal, body command.Body) bool {
 		return false
 	case *command.AddToken:
 		// Apply accepts an admin's unsigned token for itself, but the leader refuses the request.
-		if c.Label != lifecycle.SessionLabel && permission.Holds(p, permission.TokenEdit, "") {
+		// Clients sign a login only after the switch.
+		isLogin := c.Label == lifecycle.SessionLabel || c.Label == command.LoginLabel
+		if !isLogin && permission.Holds(p, permission.TokenEdit, "") {
 			return true
 		}
 	}

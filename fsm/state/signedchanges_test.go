@@ -75,7 +75,8 @@ func TestSwitchWaitsForThirtyDaysWithoutUnsignedChanges(t *testing.T) {
 	c.passDays(29)
 	c.expectSwitch("29 days after an unsigned change", false)
 
-	// Neither a withdrawal, which needs no signature, nor a refused change restarts the wait.
+	// A login, a withdrawal and a refused change do not restart the wait.
+	c.Must(t, &command.AddToken{ID: "daily-login", Principal: ledgertest.Admin, Label: command.LoginLabel, Hash: make([]byte, sha256.Size), ExpiresAt: c.Clock().At().Add(lifecycle.Hour)})
 	c.Must(t, &command.RevokePrincipal{Name: "second"})
 	if o := c.Do(t, addAuditor("first")); o.OK() {
 		t.Fatal("a name was used twice")
