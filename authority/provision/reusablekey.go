@@ -139,8 +139,12 @@ func (r *Reconciler) advanceReusableKey(ctx context.Context, view *state.View, s
 // key. Otherwise, a version that is created before the next key is generated could not reach this node.
 func (r *Reconciler) withdrawLostReusableKey(ctx context.Context) error {
 	store := r.reusingCustodian()
-	if store == nil || r.Ledger.View().Cluster().EscrowKey() == nil {
+	view := r.Ledger.View()
+	if store == nil || view.Cluster().EscrowKey() == nil {
 		return nil
+	}
+	if self := view.Node(r.Ledger.NodeID()); self == nil || !self.Trusted() {
+		return nil // it may not register, and gets no envelopes
 	}
 	ctx, cancel := withDeviceTimeout(ctx)
 	defer cancel()
