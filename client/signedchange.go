@@ -100,6 +100,11 @@ func (c *Client) isOutdated(cl *call, signed *translate.Signable, in *wire.Signi
 	if err != nil {
 		return false
 	}
+	// A request ID is applied once for each actor and epoch, so a second signature must have the same.
+	old, now := signed.Change, next.Change
+	if old.Actor != now.Actor || old.Epoch != now.Epoch || old.Person != now.Person || old.PersonSub != now.PersonSub {
+		return false
+	}
 	before, errBefore := signed.Statement()
 	after, errAfter := next.Statement()
 	return errBefore == nil && errAfter == nil && !bytes.Equal(before, after)
