@@ -163,7 +163,7 @@ func askToJoin(ctx context.Context, voters []string, ask func(addr string) (join
 				switch {
 				case err != nil && resp.Error != "" && !resp.Retry:
 					return resp, err
-				case err != nil && ctx.Err() != nil && !errors.Is(last, errNoAddress):
+				case err != nil && resp.Error == "" && ctx.Err() != nil && !errors.Is(last, errNoAddress):
 					addr = "" // the deadline has cut this attempt short, so an earlier error explains more
 				case err != nil:
 					last, addr = err, ""
