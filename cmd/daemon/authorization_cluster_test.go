@@ -43,22 +43,6 @@ import (
 // authzTimeout only guards against hangs.
 const authzTimeout = 2 * time.Minute
 
-// must unwraps the result of a setup step: must(f())(t).
-func must[T any](v T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		noError(t, err)
-		return v
-	}
-}
-
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func toJSON[T any](t *testing.T, v T) string { return string(must(json.Marshal(v))(t)) }
 
 // fromJSON decodes a response that must be a success.

@@ -1,3 +1,5 @@
+//go:build linux
+
 package daemon
 
 import (
@@ -227,8 +229,8 @@ func TestRunningNodeReplacesLostIdentityKey(t *testing.T) {
 		d.reportIdentityKey(d.repairIdentityKey(ctx, ks), false)
 		got := ""
 		for _, p := range must(f.admin.Status(ctx))(t).Problems {
-			if strings.Contains(string(p.Message), "cannot start again") {
-				got = string(p.Message)
+			if strings.Contains(p.Message, "cannot start again") {
+				got = p.Message
 			}
 		}
 		if (got == "") != (want == "") || !strings.Contains(got, want) {

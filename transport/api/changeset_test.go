@@ -35,7 +35,7 @@ func TestProposeBinding(t *testing.T) {
 	n.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "web", Kind: lifecycle.Service, Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "root"}}}})
 	n.govern()
 	request := wire.BindAccount{Principal: "web", Issuer: "root"}
-	refused(t, n.ask("admin", "POST", wire.PathBindAccount, request), wire.Code("approval_required"))
+	_ = refused(t, n.ask("admin", "POST", wire.PathBindAccount, request), wire.Code("approval_required"))
 	binding := get[wire.AccountBinding](t, n.ask("admin", "POST", wire.PathProposeBinding, request))
 	if binding.HMACKey == "" || binding.Approval == nil || binding.Approval.Status != wire.PendingApproval {
 		t.Errorf("got %+v, want a binding that waits for approval", binding)

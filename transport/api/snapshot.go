@@ -50,7 +50,7 @@ func (c *call) saveSnapshot() (any, error) {
 
 // archiveFile finds an archive file in the state by its name.
 func (c *call) archiveFile(name string) (*lifecycle.Archive, error) {
-	files, err := c.snap.View.Archives()
+	files, err := c.snap.Archives()
 	if err != nil {
 		return nil, err
 	}

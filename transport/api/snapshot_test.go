@@ -59,7 +59,7 @@ func TestSnapshotSendsOnlyArchiveFilesOfTheState(t *testing.T) {
 			c.CopyArchive = func(io.Writer, *lifecycle.Archive) error { return errors.New("a file was read") }
 		})
 		path := wire.PathSnapshot + "?" + wire.QueryArchive + "=log-1.archive"
-		refused(t, n.ask("admin", "GET", path, nil), wire.NotFound)
-		refused(t, n.ask("auditor", "GET", path, nil), wire.Denied)
+		_ = refused(t, n.ask("admin", "GET", path, nil), wire.NotFound)
+		_ = refused(t, n.ask("auditor", "GET", path, nil), wire.Denied)
 	})
 }
