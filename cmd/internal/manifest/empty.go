@@ -22,9 +22,6 @@ func isEmpty(raw any) bool {
 // mayBeEmpty reports whether a file may set the field to an empty string. Every field that export
 // writes as one must accept it.
 func (f field) mayBeEmpty() bool {
-	if f.name == "signed_changes" { // it has no word for its zero value, and export omits that
-		return false
-	}
 	return !f.optional && zeroWords[f.name] == "" || slices.Contains(harmlessIfEmpty, f.name)
 }
 

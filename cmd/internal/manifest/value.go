@@ -65,7 +65,9 @@ func tagsOf(t reflect.Type) (tags []fieldTag) {
 	complete := t == reflect.TypeFor[lifecycle.Settings]() || t == reflect.TypeFor[lifecycle.Backup]() || t == reflect.TypeFor[lifecycle.Policy]()
 	for _, f := range reflect.VisibleFields(t) {
 		if name, options, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
-			tags = append(tags, fieldTag{name, f.Index, strings.HasPrefix(options, "omit") && !complete})
+			// An unset signed_changes means that nobody has chosen yet, and an export must not choose.
+			mayOmit := !complete || name == "signed_changes"
+			tags = append(tags, fieldTag{name, f.Index, strings.HasPrefix(options, "omit") && mayOmit})
 		}
 	}
 	tagCache.Store(t, tags)
