@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,14 +33,19 @@ func (r raftServers) RemoveServer(ctx context.Context, id string) error {
 type votingFixture struct {
 	*fixture
 	gossip ring
-	isDown func(name string) bool
+
+	// A probe can outlive the removal that started it, once a quorum has responded.
+	isDown atomic.Pointer[func(name string) bool]
 }
+
+func (f *votingFixture) setDown(isDown func(name string) bool) { f.isDown.Store(&isDown) }
 
 func buildVoters(t *testing.T, names ...string) *votingFixture {
 	clock := ledgertest.NewClock()
 	clock.Advance(time.Since(clock.Now()))
 	l := ledgertest.New(t, ledgertest.WithClock(clock))
-	f := &votingFixture{fixture: &fixture{t: t, ledger: l, members: &members{servers: map[string]bool{}}}, isDown: func(string) bool { return false }}
+	f := &votingFixture{fixture: &fixture{t: t, ledger: l, members: &members{servers: map[string]bool{}}}}
+	f.setDown(func(string) bool { return false })
 	for _, id := range ledgertest.GenesisIn(t, l, command.MaxFormat, names...) {
 		if !l.View().Node(id).Voter {
 			l.Must(t, &command.SetNodeRoles{ID: id, Voter: true, Signer: true})
@@ -49,7 +55,7 @@ func buildVoters(t *testing.T, names ...string) *votingFixture {
 	f.service = authority.New(authority.Config{Ledger: l, Members: raftServers{f.members}, Audit: &recorder{ledger: l}, Gossip: &f.gossip,
 		Full: func() bool { return f.full }, Clock: clock.Now, Logger: slog.New(slog.DiscardHandler),
 		ProbeVoter: func(_ context.Context, id lifecycle.NodeID) (responds, canVote bool) {
-			up := !f.isDown(l.View().Node(id).Name)
+			up := !(*f.isDown.Load())(l.View().Node(id).Name)
 			return up, up
 		}})
 	return f
@@ -77,7 +83,7 @@ func (f *votingFixture) refusedUnchanged(want state.Code, do func() error) {
 
 func TestRemovalKeepsTheQuorum(t *testing.T) {
 	f := buildVoters(t, "n1", "node2", "node3")
-	f.isDown = func(name string) bool { return name == "node2" }
+	f.setDown(func(name string) bool { return name == "node2" })
 	for _, spec := range []authority.RemoveSpec{{Node: "node3"}, {Node: "node3", Lost: true}, {Node: "n1"}} {
 		f.refusedUnchanged(state.NotReady, func() error { return f.remove(spec) })
 	}
@@ -103,7 +109,7 @@ func TestRemovalKeepsTheQuorum(t *testing.T) {
 
 func TestVoterFailsDuringRemoval(t *testing.T) {
 	f := buildVoters(t, "n1", "node2", "node3")
-	f.isDown = func(string) bool { return f.status("node3") == lifecycle.Quarantined }
+	f.setDown(func(string) bool { return f.status("node3") == lifecycle.Quarantined })
 	err := f.remove(authority.RemoveSpec{Node: "node3"})
 	code(t, err, string(state.NotReady))
 	if len(f.members.calls) > 0 || !strings.Contains(err.Error(), "quarantined, but not removed") {
@@ -117,7 +123,7 @@ func TestReplacementChecksAgainAtTheJoin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.isDown = func(name string) bool { return name == "node2" }
+	f.setDown(func(name string) bool { return name == "node2" })
 	record := newcomer("node4")
 	proof := authority.JoinProof(authority.JoinMACKey(secret.Secret), f.ledger.View().Cluster().ID, record)
 	f.refusedUnchanged(state.NotReady, func() error {
@@ -128,7 +134,7 @@ func TestReplacementChecksAgainAtTheJoin(t *testing.T) {
 
 func TestTwoRemovalsAtOnce(t *testing.T) {
 	f := buildVoters(t, "n1", "node2", "node3", "node4")
-	f.isDown = func(name string) bool { return name == "node2" }
+	f.setDown(func(name string) bool { return name == "node2" })
 	var both sync.WaitGroup
 	var errs [2]error
 	for i, name := range []string{"node3", "node4"} {
@@ -149,7 +155,7 @@ func TestRemovalWaitsForAnotherOnesSignature(t *testing.T) {
 	if _, unsigned := errors.AsType[*authority.SignatureNeeded](err); !unsigned {
 		t.Fatalf("got %v, want a request for a signature", err)
 	}
-	f.isDown = func(name string) bool { return name == "node2" }
+	f.setDown(func(name string) bool { return name == "node2" })
 	second := make(chan error, 1)
 	go func() { second <- f.remove(authority.RemoveSpec{Node: "node4"}) }()
 	time.Sleep(50 * time.Millisecond) // lets a removal that does not wait go first
@@ -179,7 +185,7 @@ func TestRemovalKeepsTheLastCopy(t *testing.T) {
 	f.refusedUnchanged(state.IllegalTransition, func() error { return f.remove(authority.RemoveSpec{Node: "node3"}) })
 	f.refusedUnchanged(state.IllegalTransition, replace)
 
-	f.isDown = func(name string) bool { return name == "node3" }
+	f.setDown(func(name string) bool { return name == "node3" })
 	f.refusedUnchanged(state.IllegalTransition, func() error { return f.remove(authority.RemoveSpec{Node: "node3"}) })
 	if err := errors.Join(replace(), f.remove(authority.RemoveSpec{Node: "node3", Lost: true}), f.remove(authority.RemoveSpec{Node: "node2"})); err != nil {
 		t.Error(err)
