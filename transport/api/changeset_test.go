@@ -15,7 +15,7 @@ func TestCombineProposals(t *testing.T) {
 	var parts []string
 	for _, name := range []string{"first", "second"} {
 		add := wire.AddPrincipal{Name: name, Kind: lifecycle.Service, Roles: []string{"admin:*"}}
-		parts = append(parts, string(get[wire.Operation](t, n.ask("admin", "POST", wire.PathPrincipals+"?"+wire.QueryPart+"=true", add)).Proposal))
+		parts = append(parts, get[wire.Operation](t, n.ask("admin", "POST", wire.PathPrincipals+"?"+wire.QueryPart+"=true", add)).Proposal)
 	}
 	combine := wire.CombineProposals{Parts: parts, Comment: "two admins"}
 	set := get[wire.Operation](t, n.ask("admin", "POST", wire.PathProposals, combine))
