@@ -22,7 +22,7 @@ func deviceOf(path string) (id uint64, ok bool) {
 	if err != nil {
 		return 0, false
 	}
-	return uint64(info.Sys().(*syscall.Stat_t).Dev), true //nolint:unconvert // its type depends on the platform
+	return uint64(info.Sys().(*syscall.Stat_t).Dev), true //nolint:unconvert,nolintlint // its type depends on the platform
 }
 
 func inContainer() bool {

@@ -83,7 +83,7 @@ func (d *Daemon) encryptWithKeyOf(ctx context.Context, ks identityKeyStore) ([]i
 		return nil, err
 	}
 	if ks.Driver() == hsm.DriverPKCS11 {
-		syscall.Sync() // as in unlock
+		syscall.Sync() //nolint:errcheck,nolintlint // as in unlock; it returns no error on Linux
 	}
 	keys, err := ks.IdentityKeys(ctx)
 	if err != nil {
