@@ -57,7 +57,7 @@ func TestAdmissionWaitsForRequiredConsumers(t *testing.T) {
 				f := consumed(t, command.Format9, edit)
 				node := f.join("node4", 1)
 				f.expect("before the confirmation")
-				if !planAll(f.View(), f.now(), nil).asks {
+				if !planAll(f.View(), f.now(), nil, nil).asks {
 					t.Error("the loop would ignore the next confirmation")
 				}
 				if o := f.Do(t, &command.AdmitInstance{Key: "k", Version: 1, Node: node}); o.Code != state.NotConfirmed {

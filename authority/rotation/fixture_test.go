@@ -121,7 +121,7 @@ func (f *fixture) expect(what string, want ...string) {
 // expectNext compares the instant the next step is due at.
 func (f *fixture) expectNext(what string, want lifecycle.Instant) {
 	f.t.Helper()
-	if got := planAll(f.View(), f.now(), nil).next; got != want {
+	if got := planAll(f.View(), f.now(), nil, nil).next; got != want {
 		f.t.Errorf("%s: next at %q, want %q", what, got, want)
 	}
 }

@@ -32,6 +32,10 @@ type Config struct {
 	After  func(time.Duration) <-chan time.Time
 	Draw   NewCKAID
 	Log    *slog.Logger
+
+	// Reachable reports whether a node responds and its key store works. If it is nil, a node that
+	// is late with a key pair counts as down.
+	Reachable func(lifecycle.NodeID) bool
 }
 
 // Loop proposes the steps that Plan returns, on the leader, in one goroutine.
@@ -113,7 +117,7 @@ func (l *Loop) pass(ctx context.Context, view *state.View) time.Duration {
 	if l.seen.unchanged(p, now) {
 		return l.sleep(l.seen.next)
 	}
-	made := planAll(view, now, l.Draw)
+	made := planAll(view, now, l.Draw, l.Reachable)
 	next := made.next
 	ready := l.refusals.filter(made.steps, now)
 	if len(ready) > stepsAtOnce {

@@ -157,7 +157,7 @@ func testLoopSleepsUntilTheStepIsDue(t *testing.T) {
 	r := start(t, newFixture(t))
 	r.create("k", tokenPolicy(), r.nodes...)
 	r.bind("k", 1, r.nodes[0])
-	due := planAll(r.View(), r.now(), nil).next
+	due := planAll(r.View(), r.now(), nil, nil).next
 	r.sleepsUntil(due)
 	if n := r.ledger.proposed.Load(); n != 0 {
 		t.Errorf("%d commands before anything is due", n)

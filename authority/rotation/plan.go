@@ -27,15 +27,16 @@ type Step struct {
 type NewCKAID func() lifecycle.CKAID
 
 // Plan returns the steps that are due at now, ordered by key. If two steps of a key depend
-// on the same row, the second one fails and is planned again.
+// on the same row, the second one fails and is planned again. Unlike a Loop, it does not know
+// which nodes respond, and assumes that a slow one is down.
 func Plan(view *state.View, now lifecycle.Instant, draw NewCKAID) []Step {
-	return planAll(view, now, draw).steps
+	return planAll(view, now, draw, nil).steps
 }
 
 // planAll plans for every key. draw may be nil if only the times are needed.
-func planAll(view *state.View, now lifecycle.Instant, draw NewCKAID) *planner {
+func planAll(view *state.View, now lifecycle.Instant, draw NewCKAID, reachable func(lifecycle.NodeID) bool) *planner {
 	p := newPlanner(view, now)
-	p.draw = draw
+	p.draw, p.reachable = draw, reachable
 	view.EachKey("", func(k *lifecycle.Key) bool {
 		p.planKey(k)
 		return true
@@ -54,6 +55,8 @@ type planner struct {
 	steps   []Step
 	next    lifecycle.Instant
 	asks    bool // a gate is closed that a consumer's word could open
+
+	reachable func(lifecycle.NodeID) bool // see Config.Reachable
 }
 
 func newPlanner(view *state.View, now lifecycle.Instant) *planner {
@@ -216,7 +219,30 @@ func (p *planner) enoughReady(k *lifecycle.Key, v *lifecycle.Version, instances 
 	case ready == 0:
 		return false
 	}
-	return ready == planned || p.due(graceEnds(k, v, instances))
+	return ready == planned || p.due(graceEnds(k, v, instances)) && !p.awaitsBusyNode(v, instances)
+}
+
+const (
+	// busyGrace replaces ReadyGrace for a node that responds. It is shorter than the default timeout
+	// of key create.
+	busyGrace = 45 * lifecycle.Second
+	// busyCheckInterval is how soon the leader notices that such a node has stopped responding.
+	busyCheckInterval = lifecycle.Second
+)
+
+// awaitsBusyNode reports whether a first version still waits for a working node that lacks its key pair.
+// The node's device may be generating an RSA key, such as a transport key. If the version became active
+// now, the node could not sign for a whole lead. A later version has a lead anyway, and a copy of a shared
+// key needs none.
+func (p *planner) awaitsBusyNode(v *lifecycle.Version, instances []*lifecycle.Instance) bool {
+	if v.Number != 1 || v.Shared != nil || p.reachable == nil {
+		return false
+	}
+	busy := slices.ContainsFunc(instances, func(i *lifecycle.Instance) bool {
+		hasFailed := i.Detail != ""
+		return i.Condition == lifecycle.Pending && !hasFailed && p.signs(i.Node) && p.reachable(i.Node)
+	})
+	return busy && !p.due(min(v.Created.At.Add(busyGrace), p.now.Add(busyCheckInterval)))
 }
 
 // A device may need seconds for an RSA key pair, and then the nodes make theirs one after

@@ -62,7 +62,7 @@ func carryOut(rt *rapid.T, f *fixture, steps []Step) {
 
 func checkNext(rt *rapid.T, f *fixture) {
 	now, view := f.now(), f.View()
-	next := planAll(view, now, nil).next
+	next := planAll(view, now, nil, nil).next
 	if next != 0 && next <= now {
 		rt.Fatalf("next at %s is not after %s", next, now)
 	}

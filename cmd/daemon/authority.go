@@ -43,7 +43,7 @@ func (d *Daemon) startAuthority(ctx context.Context) (err error) {
 	d.background(func() { d.signer.ProbeKeyStore(ctx) })
 	d.background(func() { d.provision.Run(ctx) })
 	d.background(func() {
-		rotation.New(rotation.Config{Ledger: &audited{d.node, d.journal}, Clock: time.Now, Log: d.log}).Run(ctx)
+		rotation.New(rotation.Config{Ledger: &audited{d.node, d.journal}, Reachable: d.nodeWorks, Clock: time.Now, Log: d.log}).Run(ctx)
 	})
 	d.background(func() { authority.NewLeaderTasks(d.service).Run(ctx) })
 	d.background(func() { d.service.KeepIDPs(ctx) })
