@@ -29,7 +29,7 @@ func (s *Store) connect() error {
 		s.log.Warn("a wrong PIN was given to the token since the last good login", "node", s.cfg.NodeName, "token", t.info.Label)
 	}
 	if t.info.Flags&pkcs11.CKF_USER_PIN_INITIALIZED == 0 { // some tokens never set this flag
-		s.log.Warn("token says that it has no user PIN; it is tried once", "node", s.cfg.NodeName, "token", t.info.Label)
+		s.log.Warn("token says that it has no user PIN; trying to log in anyway", "node", s.cfg.NodeName, "token", t.info.Label)
 	}
 	login, err := s.login(t)
 	if err != nil {
@@ -96,6 +96,10 @@ func (s *Store) login(t token) (pkcs11.SessionHandle, error) {
 		return session, nil
 	}
 	_ = raw.CloseSession(session) // the error of the login matters more
+	if errors.Is(err, pkcs11.Error(pkcs11.CKR_USER_PIN_NOT_INITIALIZED)) {
+		// Every new token is in this state until someone sets its PIN. It counts no failed attempts yet.
+		return 0, fail("log in to token "+t.String(), fmt.Errorf("it has no user PIN; set the one in pin_file with the vendor's tool (%w)", err))
+	}
 	if code, ok := errors.AsType[pkcs11.Error](err); ok && pinRefusals[code] {
 		notePIN(s.module, t, s.pin, false)
 		return 0, refusedPIN(t.info.Label, code)

@@ -62,8 +62,6 @@ var pinRefusals = map[pkcs11.Error]bool{
 	pkcs11.CKR_PIN_LEN_RANGE: true,
 	pkcs11.CKR_PIN_EXPIRED:   true,
 	pkcs11.CKR_PIN_LOCKED:    true,
-
-	pkcs11.CKR_USER_PIN_NOT_INITIALIZED: true,
 }
 
 // fail wraps an error of the library.

@@ -104,6 +104,16 @@ func TestWrongPINIsTriedOnce(t *testing.T) {
 	open(t, tokens.Config("chancery-n2"))
 }
 
+func TestTokenWithoutPINIsRetried(t *testing.T) {
+	tokens := newFaulty(t, "a")
+	tokens.set(t, "once.C_Login", pkcs11.CKR_USER_PIN_NOT_INITIALIZED)
+	err := mustRefuse(t, tokens.Config("a"))
+	if !errors.Is(err, hsm.ErrUnavailable) || errors.Is(err, hsm.ErrLocked) || !strings.Contains(err.Error(), "no user PIN") {
+		t.Errorf("Open = %v, want an unavailable token without a user PIN", err)
+	}
+	open(t, tokens.Config("a"))
+}
+
 // TestWrongPINWhileLoggedIn: a token accepts any PIN from a process that is logged
 // in, so the driver must notice by itself.
 func TestWrongPINWhileLoggedIn(t *testing.T) {
