@@ -94,6 +94,9 @@ func (s secrets) notBelow(t *testing.T, dir string, except ...string) {
 			}
 		}
 		b, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // the running node has renamed or removed it, like a backup in progress
+		}
 		if err != nil {
 			return err
 		}

@@ -4,7 +4,9 @@ package integration
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,17 +43,23 @@ func TestSoftHSMCluster(t *testing.T) {
 	d.wipedToken(file)
 }
 
-// isDataObject reports whether a file of SoftHSM has an object of class CKO_DATA, which is no
-// key. The class stands there as three numbers: CKA_CLASS (0), "a number" (2), CKO_DATA (0).
-func isDataObject(file string) bool {
-	b, err := os.ReadFile(file)
-	return err == nil && bytes.Contains(b, []byte("\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00"))
-}
-
-// isRSAKey reports whether a file of SoftHSM has an object whose CKA_KEY_TYPE (0x100) is CKK_RSA (0).
-func isRSAKey(file string) bool {
-	b, err := os.ReadFile(file)
-	return err == nil && bytes.Contains(b, []byte("\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00"))
+// ecKeyFiles returns the files in a node's SoftHSM token that contain an elliptic-curve key. The node
+// keeps creating and destroying other objects, such as its rollback guard and its RSA transport key.
+func (d *devCluster) ecKeyFiles(node string) []string {
+	d.t.Helper()
+	// SoftHSM stores an attribute as three numbers: CKA_KEY_TYPE (0x100), "a number" (2), CKK_EC (3).
+	const ecKeyType = "\x00\x00\x00\x00\x00\x00\x01\x00" + "\x00\x00\x00\x00\x00\x00\x00\x02" + "\x00\x00\x00\x00\x00\x00\x00\x03"
+	files, err := filepath.Glob(d.path(node, "tokens", "*", "*-*.object"))
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return slices.DeleteFunc(files, func(file string) bool {
+		content, err := os.ReadFile(file)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			d.t.Fatal(err)
+		}
+		return !bytes.Contains(content, []byte(ecKeyType))
+	})
 }
 
 func (d *devCluster) pinsStayHidden() {
@@ -221,11 +229,11 @@ func (d *devCluster) wipedToken(file string) {
 		}
 		return "the instance of n2 is not lost yet"
 	})
-	objects, err := filepath.Glob(filepath.Join(tokens, "*", "*-*.object"))
-	objects = slices.DeleteFunc(objects, isDataObject) // the rollback guard
-	objects = slices.DeleteFunc(objects, isRSAKey)     // the transport key; this test's signing keys are ES256
-	if err != nil || len(objects) != 0 {
-		t.Errorf("in the empty token there are the keys %v now, %v", objects, err)
+	if len(d.ecKeyFiles("n1")) == 0 {
+		t.Error("found no signing key in the token of n1: the search is broken")
+	}
+	if keys := d.ecKeyFiles("n2"); len(keys) != 0 { // all signing keys of this test are ES256
+		t.Errorf("the empty token now has the signing keys %v", keys)
 	}
 	d.signs(1)
 	d.signs(3)
