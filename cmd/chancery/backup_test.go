@@ -20,6 +20,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/cluster/identity"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -39,7 +40,8 @@ func noSecretsInBackups(t *testing.T, dir, cluster string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := filepath.Glob(filepath.Join(cluster, "n*", "backups", "*.age"))
+	identities = append(identities, devKitIdentity(t, cluster)) // for the files that predate the backup key
+	files, err := filepath.Glob(filepath.Join(cluster, "n*", "backup*", "*.age"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no backups in %s: %v", dir, err)
 	}
@@ -90,6 +92,24 @@ func noSecretsInBackups(t *testing.T, dir, cluster string) {
 	if !found {
 		t.Error("the hash of a token is in no backup: the search is broken")
 	}
+}
+
+// devKitIdentity returns the backup key in the kit of a development cluster.
+func devKitIdentity(t *testing.T, cluster string) age.Identity {
+	t.Helper()
+	file, err := kit.Parse(kit.FileName, []byte(readPage(t, filepath.Join(cluster, kit.FileName))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	opened, _, err := file.Open(strings.TrimSpace(readPage(t, filepath.Join(cluster, kit.PassphraseFileName))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	identities, err := age.ParseIdentities(bytes.NewReader(opened.BackupIdentity()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return identities[0]
 }
 
 // foreignBundleIsNoticed checks a backup with the CA bundle of another cluster.
