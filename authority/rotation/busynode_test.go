@@ -39,6 +39,9 @@ func (f *busyNodeFixture) expectAfter(elapsed time.Duration, wantActive bool) {
 func TestFirstVersionWaitsForBusyNode(t *testing.T) {
 	f := newBusyNodeFixture(t)
 	f.expectAfter(30*time.Second, false)
+	if waits := Explain(f.View(), "k", f.now()).WaitsFor; len(waits) != 1 || waits[0].Name != "node3" {
+		t.Errorf("the version waits for %+v, want node3", waits)
+	}
 	f.bind("k", 1, f.nodes[2])
 	f.expectAfter(0, true)
 	if f.View().Instance("k", 1, f.nodes[2]).WaitsForLead() {

@@ -66,6 +66,8 @@ func Explain(view *state.View, name lifecycle.KeyID, now lifecycle.Instant) Prog
 		return Progress{Phase: Ended}
 	}
 	p := newPlanner(view, now)
+	// Only the leader knows which nodes it waits for. Had it given up on them, the version would be active.
+	p.reachable = func(lifecycle.NodeID) bool { return true }
 	versions := view.Versions(name)
 	pr := p.explainCurrent(k, versions)
 	pr.Pause = k.Pause
