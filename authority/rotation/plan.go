@@ -218,8 +218,10 @@ func (p *planner) enoughReady(k *lifecycle.Key, v *lifecycle.Version, instances 
 		return ready >= k.Policy.MinReady
 	case ready == 0:
 		return false
+	case ready == planned:
+		return true
 	}
-	return ready == planned || p.due(graceEnds(k, v, instances)) && !p.awaitsBusyNode(v, instances)
+	return p.due(graceEnds(k, v, instances)) && !p.awaitsBusyNode(v, instances)
 }
 
 const (
