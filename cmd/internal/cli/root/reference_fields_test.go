@@ -30,7 +30,7 @@ var fieldTexts = map[string]string{
 	"jwks_max_age":     "How long verifiers may cache the public keys (`Cache-Control`).",
 	"max_ttl":          "Maximum lifetime of a JWT or SSH certificate. 0 means one hour for a JWT, and the profile's limit for SSH.",
 	"destroy_wait":     "Delay between `key destroy` and the erasure of the private keys.",
-	"min_ready":        "Nodes that must have their key pair before a version is activated. With 0, one suffices after a wait of 10 seconds for all, or longer for RSA and shared keys.",
+	"min_ready":        "Nodes that must have their key pair before a version is activated. With 0, one suffices after a wait of 10 seconds for all, or longer for RSA and shared keys. A first version that is not shared waits 45 seconds for a node that responds.",
 	"publish":          "Include the public keys in `/.well-known/jwks.json`.",
 	"inputs":           "Input types that the key signs, such as `message`, `digest` and `jws`.",
 	"types":            "Allowed JWT `typ` headers, or a timestamp key's policy OIDs. The first is the default.",
