@@ -54,7 +54,9 @@ func withEscrow() *authority.SharingSpec {
 // key for each case would take minutes. The drivers have their own conformance suite.
 type memoryToken struct {
 	hsm.KeyStore
-	rsa       *rsa.PrivateKey
+	rsa *rsa.PrivateKey
+
+	mu        sync.Mutex // a reconciler receives emergency keys during an inventory
 	transport map[hsm.ObjectID]bool
 	keys      map[hsm.ObjectID]crypto.Signer
 }
@@ -64,29 +66,43 @@ func (*memoryToken) Check(lifecycle.Algorithm, int) error { return nil }
 func (*memoryToken) Health() hsm.Health                   { return hsm.Health{OK: true} }
 
 func (m *memoryToken) Find(_ context.Context, id hsm.ObjectID) (hsm.Object, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.findLocked(id)
+}
+
+func (m *memoryToken) findLocked(id hsm.ObjectID) (hsm.Object, error) {
 	if m.keys[id] == nil {
 		return hsm.Object{}, hsm.ErrNotFound
 	}
 	return hsm.Object{ID: id, SPKI: spkiOf(m.keys[id]), Attributes: hsm.Attributes{Sensitive: true, Sign: true}}, nil
 }
 
-func (m *memoryToken) Inventory(ctx context.Context) (all []hsm.Object, _ error) {
+func (m *memoryToken) Inventory(context.Context) (all []hsm.Object, _ error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for id := range m.keys {
-		all = append(all, must(m.Find(ctx, id)))
+		all = append(all, must(m.findLocked(id)))
 	}
 	return all, nil
 }
 
 func (m *memoryToken) Sign(_ context.Context, ref hsm.Ref, digest []byte) ([]byte, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	return m.keys[ref.ID].Sign(rand.Reader, digest, crypto.SHA256)
 }
 
 func (m *memoryToken) Destroy(_ context.Context, id hsm.ObjectID, _ []byte) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	delete(m.keys, id)
 	return nil
 }
 
 func (m *memoryToken) TransportKey(_ context.Context, id hsm.ObjectID) ([]byte, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if m.keys[id] != nil {
 		return nil, hsm.ErrExists
 	}
@@ -95,10 +111,14 @@ func (m *memoryToken) TransportKey(_ context.Context, id hsm.ObjectID) ([]byte, 
 }
 
 func (m *memoryToken) TransportKeys(context.Context) ([]hsm.ObjectID, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	return slices.Collect(maps.Keys(m.transport)), nil
 }
 
 func (m *memoryToken) DestroyTransportKey(_ context.Context, id hsm.ObjectID) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	delete(m.transport, id)
 	return nil
 }
@@ -112,7 +132,9 @@ func (*memoryToken) Deal(_ context.Context, _ hsm.Spec, recipients [][]byte) (hs
 	return d, nil
 }
 
-func (m *memoryToken) Receive(ctx context.Context, d hsm.Delivery) (hsm.Object, error) {
+func (m *memoryToken) Receive(_ context.Context, d hsm.Delivery) (hsm.Object, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if m.transport[d.TransportID()] {
 		key, err := envelope.Open(m.rsa, d.Envelope)
 		if err != nil {
@@ -124,7 +146,7 @@ func (m *memoryToken) Receive(ctx context.Context, d hsm.Delivery) (hsm.Object, 
 		m.keys[d.Spec.ID] = key
 		delete(m.transport, d.Spec.ID)
 	}
-	return m.Find(ctx, d.Spec.ID)
+	return m.findLocked(d.Spec.ID)
 }
 
 func (*memoryToken) Locate(context.Context, hsm.Ref) (hsm.Object, error) {
