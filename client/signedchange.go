@@ -90,6 +90,10 @@ func (c *Client) signAndSend(ctx context.Context, cl *call, out any) (unsignable
 // isOutdated reports whether a concurrent change has altered what the caller must sign: the values that
 // the call replaces, or a value that the leader chooses, such as the number of a new version.
 func (c *Client) isOutdated(cl *call, signed *translate.Signable, in *wire.SigningInputs) bool {
+	// A request ID is applied once for each actor and epoch, so a second signature must have the same.
+	if old := signed.Change; old.Actor != in.Actor || old.Epoch != in.Epoch || old.Person != in.Person || old.PersonSub != in.PersonSub {
+		return false
+	}
 	if base := signed.Change.Base; base.Revision != in.BaseRevision || !bytes.Equal(base.Content, in.Base) {
 		return true
 	}
@@ -98,11 +102,6 @@ func (c *Client) isOutdated(cl *call, signed *translate.Signable, in *wire.Signi
 	}
 	next, err := c.buildChange(cl, in)
 	if err != nil {
-		return false
-	}
-	// A request ID is applied once for each actor and epoch, so a second signature must have the same.
-	old, now := signed.Change, next.Change
-	if old.Actor != now.Actor || old.Epoch != now.Epoch || old.Person != now.Person || old.PersonSub != now.PersonSub {
 		return false
 	}
 	before, errBefore := signed.Statement()
