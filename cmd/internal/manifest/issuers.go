@@ -92,11 +92,15 @@ func (p *planner) createIssuer(name string, e *entry[Issuer]) {
 	// The request has no policy, so it must specify the custody that the policy requires.
 	var custody lifecycle.Custody
 	chosen := e.spec.Custody != "" || len(e.spec.Nodes) > 0 || len(want.Policy.Require) > 0
-	if chosen && want.Custody != lifecycle.Shared && p.state.format >= command.Format10 {
+	declined := chosen && want.Custody != lifecycle.Shared
+	if declined && p.state.format >= command.Format10 {
 		custody, intent.DeclinedSharing = want.Custody, true
 	}
 	c.intent = &command.CreateIssuer{Of: kind, Parent: lifecycle.KeyID(want.Parent), Key: *intent, Terms: want.stored()}
 	c.send = func(ctx context.Context, conn *client.Client, _ string, opts ...client.Option) (*wire.Operation, error) {
+		if declined { // a node may have lied about the format
+			opts = append(slices.Clip(opts), client.RefuseSharedCA())
+		}
 		return conn.CreateIssuer(ctx, wire.CreateIssuer{
 			Name: name, Kind: kind, Parent: want.Parent, Alg: string(want.Alg), Bits: want.Bits, Custody: custody, Node: want.node(), Sharing: want.sharing(),
 			Owner: want.Owner, Reason: want.Reason, Terms: want.Terms.request(Terms{}),
