@@ -14,5 +14,6 @@
 // No node has an identity, so a stolen node or backup directory reveals no backup. Encryption
 // does not prove who wrote a file: whoever knows the recipients can make one. So states and
 // withdrawals are signed by the node (see origin, signStatement). Who restores a state
-// verifies the certificate in it with the cluster's CA bundle.
+// verifies the certificate in it with the cluster's CA bundle, or follows the node's Lineage
+// back to a key that the kit knows.
 package backup

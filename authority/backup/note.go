@@ -39,8 +39,9 @@ type Note struct {
 
 	ArchiveFile string `json:"archive_file,omitempty"` // the name of an archive file before encryption
 
-	Signer    []byte `json:"signer,omitempty"` // DER certificate of the node that has signed the state
-	Signature []byte `json:"signature,omitempty"`
+	Signer    []byte  `json:"signer,omitempty"` // DER certificate of the node that has signed the state
+	Signature []byte  `json:"signature,omitempty"`
+	Lineage   Lineage `json:"lineage,omitempty"` // of that node
 }
 
 // noteType is the type of the header's stanza with the note. Decryption ignores stanzas of

@@ -32,6 +32,7 @@ type Info struct {
 	SizeBytes    int64 // of the snapshot
 	Encrypted    bool
 	Signer       *x509.Certificate // of the node that has signed the backup, not verified; nil = nobody has
+	Lineage      Lineage           // that the signer claims, not verified
 	Written      lifecycle.Instant // when the node wrote it; 0 if it is not signed
 }
 
@@ -224,6 +225,7 @@ func (b *Backup) inspect() error {
 	h := s.Header
 	b.Cluster, b.Name, b.Epoch, b.Index, b.Clock, b.Format = h.ClusterID, s.Cluster.Name, h.Epoch, h.Index, h.Clock, h.Format
 	b.Keys, b.SizeBytes, b.Node, b.Written = len(s.Keys), count.n, b.note.Node, b.note.At
+	b.Lineage = b.note.Lineage
 	if b.Encrypted {
 		b.Signer, err = b.note.signer(h.Position(), h.Digest)
 	} else {

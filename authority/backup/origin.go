@@ -32,6 +32,7 @@ func (s *Service) sign(n *Note, p Pinned) error {
 		return fmt.Errorf("sign the backup: %w", err)
 	}
 	n.Signer, n.Signature = s.Leaf().Raw, signature
+	n.Lineage = s.Lineage
 	return nil
 }
 

@@ -40,6 +40,7 @@ type Config struct {
 	Pin      func() (Pinned, error)   // the newest state
 	Key      crypto.Signer            // of the node's id; signs backups and withdrawals
 	Leaf     func() *x509.Certificate // of the same key, for who verifies a backup; nil = backups are not signed
+	Lineage  Lineage                  // of this node; may be empty
 	Node     string                   // name
 	Dir      string                   // where backups are written
 	Hook     []string                 // program and arguments that are run for new files; empty = none

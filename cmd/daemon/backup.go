@@ -72,7 +72,7 @@ func (d *Daemon) startBackups(ctx context.Context) {
 	if arg := shellSyntax(c.Hook); arg != "" {
 		d.log.Warn("backup.hook runs without a shell, so this argument has no special meaning; to use a shell, start the hook with sh -c", "argument", arg)
 	}
-	s := backup.New(backup.Config{Ledger: d.node, Pin: func() (backup.Pinned, error) { return d.node.Pin() }, Key: d.files.key.Signer(), Leaf: d.cert.Leaf, Node: d.config.NodeName,
+	s := backup.New(backup.Config{Ledger: d.node, Pin: func() (backup.Pinned, error) { return d.node.Pin() }, Key: d.files.key.Signer(), Leaf: d.cert.Leaf, Lineage: d.files.member.Lineage, Node: d.config.NodeName,
 		Dir: c.Dir, Hook: c.Hook, HookTime: time.Duration(c.HookSeconds) * time.Second, Journal: d.files.dir.Audit(), Archive: d.archive, Memory: filepath.Join(d.files.dir.Root(), backupsFile),
 		Save: writeOwn, Clock: time.Now, Log: d.log})
 	d.backups.Store(s)

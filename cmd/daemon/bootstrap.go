@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
@@ -234,12 +235,15 @@ func (b *bootstrapper) create(ctx context.Context, secret bootstrap.Secret, admi
 	}
 	genesis := newGenesis(b.config, p, clusterID, b.version, admin)
 	genesis.JoinTokens = invitations
-	err = addKit(genesis, public)
+	lineage, err := backup.Lineage{}.Extend(secret.FounderKey(), clusterID, p.key.NodeID(), lifecycle.Instant(time.Now().UnixMilli()))
+	if err == nil {
+		err = addKit(genesis, public)
+	}
 	if err == nil {
 		err = commitGenesis(ctx, b.config, p, b.log, genesis)
 	}
 	if err == nil {
-		err = p.finishInit(b.config, clusterID)
+		err = p.finishInit(b.config, clusterID, lineage)
 	}
 	if err := errors.Join(err, p.close()); err != nil {
 		return fmt.Errorf("create the cluster: %w", err)

@@ -119,7 +119,7 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 	leaveUnfinished(t, n1, attemptCreate)
 	leaveUnfinished(t, n2, "0123456789abcdef")
 
-	public := must(kit.CreateThrowaway(t.TempDir()))(t)
+	public := must(kit.CreateThrowaway(t.TempDir(), kit.Founders{}))(t)
 	installKit := func(n Config) {
 		noError(t, public.WriteFile(filepath.Join(filepath.Dir(n.Cluster.AdminCert), kit.PublicFileName)))
 	}

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/cluster/disk"
@@ -57,8 +58,8 @@ func Init(ctx context.Context, c Config, adminOut, version string, log *slog.Log
 // adminOut: ca.pem, admin.crt, and admin.key with mode 0600. It returns the cluster id.
 //
 // It runs the node for a moment without connections, because the first entry is committed to
-// the log like any other. Unless public is nil, that entry has the kit and turns backups on.
-func InitWithKit(ctx context.Context, c Config, public *kit.Public, adminOut, version string, log *slog.Logger) (clusterID string, err error) {
+// the log like any other. Unless source is nil, that entry has its kit and turns backups on.
+func InitWithKit(ctx context.Context, c Config, source kit.Source, adminOut, version string, log *slog.Logger) (clusterID string, err error) {
 	if err := CheckInit(c, adminOut); err != nil {
 		return "", err
 	}
@@ -74,8 +75,14 @@ func InitWithKit(ctx context.Context, c Config, public *kit.Public, adminOut, ve
 		return "", err
 	}
 	genesis := newGenesis(c, p, clusterID, version, admin)
-	if err := addKit(genesis, public); err != nil {
-		return "", err
+	if source != nil {
+		public, err := source(kit.Founders{Keys: []lifecycle.NodeID{p.key.NodeID()}})
+		if err != nil {
+			return "", err
+		}
+		if err := addKit(genesis, public); err != nil {
+			return "", err
+		}
 	}
 	if err := commitGenesis(ctx, c, p, log, genesis); err != nil {
 		return "", fmt.Errorf("found a cluster: %w", err)
@@ -87,7 +94,7 @@ func InitWithKit(ctx context.Context, c Config, public *kit.Public, adminOut, ve
 	if err := sudo.AsCaller(func() error { return writeAdmin(adminOut, bundle, admin, key) }); err != nil {
 		return "", err
 	}
-	return clusterID, p.finishInit(c, clusterID)
+	return clusterID, p.finishInit(c, clusterID, nil)
 }
 
 func newClusterID() string {
@@ -105,7 +112,7 @@ func newGenesis(c Config, p *nodeFiles, clusterID, version string, admin *x509.C
 }
 
 // finishInit issues the first node's certificate and makes the directory a member.
-func (p *nodeFiles) finishInit(c Config, clusterID string) error {
+func (p *nodeFiles) finishInit(c Config, clusterID string, lineage backup.Lineage) error {
 	bundle, err := identity.NewBundle(p.ca.Certificate())
 	if err != nil {
 		return err
@@ -114,7 +121,7 @@ func (p *nodeFiles) finishInit(c Config, clusterID string) error {
 	if err != nil {
 		return err
 	}
-	return p.finish(leaf, bundle, [][]byte{keyring.NewKey()}, membership{ClusterID: clusterID, ClusterName: c.Cluster.Name, NodeName: c.NodeName})
+	return p.finish(leaf, bundle, [][]byte{keyring.NewKey()}, membership{ClusterID: clusterID, ClusterName: c.Cluster.Name, NodeName: c.NodeName, Lineage: lineage})
 }
 
 func newAdmin(ca *identity.Authority, now time.Time) (*x509.Certificate, *ecdsa.PrivateKey, error) {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cluster/keyring"
@@ -55,6 +56,7 @@ type joinResponse struct {
 	Bundle      []byte                            `json:"bundle,omitempty"` // PEM
 	Seeds       map[lifecycle.NodeID]cluster.Seed `json:"seeds,omitempty"`
 	GossipKeys  [][]byte                          `json:"gossip_keys,omitempty"`
+	Lineage     backup.Lineage                    `json:"lineage,omitempty"` // of the new member
 	Welcome
 }
 
@@ -132,7 +134,7 @@ func (p *nodeFiles) enrol(resp joinResponse, c Config, t authority.JoinToken) er
 	if err != nil {
 		return fmt.Errorf("join: read the CA bundle: %w", err)
 	}
-	return p.finish(leaf, bundle, resp.GossipKeys, membership{ClusterID: t.Cluster, ClusterName: resp.ClusterName, NodeName: c.NodeName, Seeds: resp.Seeds, Anchor: t.Anchor})
+	return p.finish(leaf, bundle, resp.GossipKeys, membership{ClusterID: t.Cluster, ClusterName: resp.ClusterName, NodeName: c.NodeName, Seeds: resp.Seeds, Anchor: t.Anchor, Lineage: resp.Lineage})
 }
 
 // maxJoinTokenFile is four times the longest token, which names every voter.
@@ -294,9 +296,13 @@ func (d *joinHandler) handleJoin(ctx context.Context, req joinRequest, remote st
 	}
 	d.log.Info("a node joined", "node", req.Node.Name)
 	now := v.Node(req.Node.ID)
+	lineage, err := d.files.member.Lineage.Extend(d.files.key.Signer(), d.files.member.ClusterID, now.ID, now.Joined.At)
+	if err != nil {
+		return joinResponse{Error: err.Error()}
+	}
 	welcome := Welcome{now.Signer, now.Vote}
 	if now.Voter { // it has replaced a voter, and Raft's configuration follows
 		welcome.Vote = lifecycle.VoteSoon
 	}
-	return joinResponse{Welcome: welcome, ClusterName: d.files.member.ClusterName, Bundle: bundle.PEM(), Seeds: d.node.Members(), GossipKeys: gossip}
+	return joinResponse{Welcome: welcome, ClusterName: d.files.member.ClusterName, Bundle: bundle.PEM(), Seeds: d.node.Members(), GossipKeys: gossip, Lineage: lineage}
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/identity"
@@ -37,6 +38,7 @@ type membership struct {
 	NodeName    string                            `json:"node_name"`
 	Seeds       map[lifecycle.NodeID]cluster.Seed `json:"seeds"`
 	Anchor      *snapshot.Anchor                  `json:"anchor,omitempty"` // set under signed_changes=required
+	Lineage     backup.Lineage                    `json:"lineage,omitempty"`
 }
 
 const membershipFile = "membership.json"

@@ -158,11 +158,7 @@ func (c *Cluster) found(ctx context.Context) error {
 	if err := c.selectToken(1); err != nil {
 		return err
 	}
-	public, err := c.throwawayKit()
-	if err != nil {
-		return err
-	}
-	if _, err := daemon.InitWithKit(ctx, c.configs[0], public, c.admin(), c.version, slog.New(slog.DiscardHandler)); err != nil {
+	if _, err := daemon.InitWithKit(ctx, c.configs[0], c.throwawayKit, c.admin(), c.version, slog.New(slog.DiscardHandler)); err != nil {
 		return err
 	}
 	return nil

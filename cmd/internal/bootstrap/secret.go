@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"crypto/ed25519"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -46,6 +47,7 @@ const (
 	purposeRequest   purpose = "chancery-bootstrap/1 request"
 	purposeResponse  purpose = "chancery-bootstrap/1 response"
 	purposeJoinToken purpose = "chancery-bootstrap/1 join token" //nolint:gosec // a label
+	purposeFounder   purpose = "chancery-bootstrap/1 founder"
 )
 
 func (s Secret) mac(p purpose, parts ...[]byte) []byte {
@@ -60,6 +62,12 @@ func (s Secret) mac(p purpose, parts ...[]byte) []byte {
 // JoinSecret returns the secret of the join token with which a peer joins a new cluster.
 func (s Secret) JoinSecret(clusterID string, peer Address) [16]byte {
 	return [16]byte(s.mac(purposeJoinToken, []byte(clusterID), []byte(peer)))
+}
+
+// FounderKey returns the key that endorses the node that creates the cluster. A kit that is created
+// before any node exists records this key, and can then verify the cluster's backups.
+func (s Secret) FounderKey() ed25519.PrivateKey {
+	return ed25519.NewKeyFromSeed(s.mac(purposeFounder))
 }
 
 // JoinTokenID returns the ID of that token.

@@ -1,6 +1,7 @@
 package kit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,21 +15,38 @@ import (
 )
 
 // ErrUnknownSigner means that the kit cannot tell whether a backup is authentic.
-var ErrUnknownSigner = errors.New("the backup is not signed by a node that was a member at the kit's last ceremony")
+var ErrUnknownSigner = errors.New("the backup is not signed by a node that the kit knows, or that joined through one")
 
 // VerifyBackup returns the name of the member that signed a backup. Anyone can encrypt a file to
-// the backup key, so only the signature shows that the backup is authentic.
+// the backup key, so only the signature shows that the backup is authentic. The signer must be a
+// member at the last ceremony, or a founder before the first one, or have joined through one since.
 func (k *Kit) VerifyBackup(i backup.Info) (node string, err error) {
 	if k.ClusterID != "" && k.ClusterID != i.Cluster {
 		return "", fmt.Errorf("the backup is of cluster %s (%s), but this kit belongs to cluster %s (%s)", i.Name, i.Cluster, k.Cluster, k.ClusterID)
 	}
-	if i.Signer != nil {
-		node = k.node(lifecycle.NodeID(sha256Hex(i.Signer.RawSubjectPublicKeyInfo)))
+	trusted, since := k.trustedSigners()
+	if len(trusted) == 0 {
+		return "", fmt.Errorf("%w: this kit has had no ceremony, and so knows no nodes", ErrUnknownSigner)
 	}
-	if node == "" {
+	if i.Signer == nil {
 		return "", ErrUnknownSigner
 	}
-	return node, nil
+	signer := lifecycle.NodeID(sha256Hex(i.Signer.RawSubjectPublicKeyInfo))
+	if !i.Lineage.Proves(i.Cluster, signer, trusted, since) {
+		return "", ErrUnknownSigner
+	}
+	return cmp.Or(k.node(signer), i.Node), nil
+}
+
+// trustedSigners returns the keys that may sign backups and endorse nodes, and when that list was complete.
+func (r *record) trustedSigners() (keys []lifecycle.NodeID, asOf lifecycle.Instant) {
+	if r.ClusterID == "" {
+		return r.Founders.Keys, r.Founders.LastJoin
+	}
+	for _, n := range r.Nodes {
+		keys = append(keys, n.ID)
+	}
+	return keys, lifecycle.Instant(r.LastRequest.UnixMilli())
 }
 
 // BackupCheck is what a kit can recover from a backup.

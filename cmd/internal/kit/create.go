@@ -24,19 +24,27 @@ const (
 // throwawayCost is the scrypt cost of a development cluster's kit, whose passphrase lies beside it.
 const throwawayCost = 2
 
+// A Source returns the kit for a cluster. If it creates one, that kit records the founders.
+type Source func(Founders) (*Public, error)
+
+// Source returns a Source for a kit that already exists.
+func (p *Public) Source() Source {
+	return func(Founders) (*Public, error) { return p, nil }
+}
+
 // Create writes a new kit without a root to dir. If passphrase is empty, it generates one and writes
 // that to dir too.
-func Create(dir, passphrase string) (*Public, error) {
-	return create(dir, passphrase, Options{}, workFactor)
+func Create(dir, passphrase string, founders Founders) (*Public, error) {
+	return create(dir, passphrase, Options{Founders: founders}, workFactor)
 }
 
 // CreateThrowaway is like Create for a development cluster. It is fast, and protects nothing.
-func CreateThrowaway(dir string) (*Public, error) {
+func CreateThrowaway(dir string, founders Founders) (*Public, error) {
 	escrow, err := rsa.GenerateKey(rand.Reader, envelope.MinRecipientBits)
 	if err != nil {
 		return nil, fmt.Errorf("generate the escrow key: %w", err)
 	}
-	return create(dir, "", Options{EscrowKey: escrow}, throwawayCost)
+	return create(dir, "", Options{EscrowKey: escrow, Founders: founders}, throwawayCost)
 }
 
 // create writes the public file last, so that no cluster gets a kit whose keys were not stored.

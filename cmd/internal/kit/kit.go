@@ -84,6 +84,17 @@ type record struct {
 	// LastSigned has the DER of each issuer's last entry in Certificates, because a restored cluster
 	// may have lost it. Kits from older releases lack it until a request contains that certificate.
 	LastSigned map[string][]byte `json:"-"` // stored in the appendix
+
+	// Founders stands in for Nodes until the first ceremony, but only to verify backups.
+	Founders Founders `json:"-"` // stored in the appendix
+}
+
+// Founders is what a kit knows about the cluster for which it was created.
+type Founders struct {
+	Keys []lifecycle.NodeID `json:"keys"` // the members, or the key that will endorse the first one
+
+	// LastJoin is when the newest node had joined, including removed ones. It is zero for a new cluster.
+	LastJoin lifecycle.Instant `json:"last_join,omitempty"`
 }
 
 // appendix is a second JSON value in a kit file. Older releases reject unknown fields in the first
@@ -91,6 +102,7 @@ type record struct {
 // appendix, so it must hold only what the kit can work without.
 type appendix struct {
 	LastSigned map[string][]byte `json:"last_signed,omitempty"`
+	Founders   Founders          `json:"founders,omitzero"`
 	Sharing    *sharing          `json:"sharing,omitempty"` // only in kits with custodians, which older releases cannot open
 }
 
@@ -99,6 +111,7 @@ type Options struct {
 	Root      *Root           // nil creates a kit without a root
 	PermitDNS []string        // empty means the constraints of Root
 	EscrowKey *rsa.PrivateKey // nil generates one
+	Founders  Founders        // zero if the cluster is not known
 }
 
 // New generates the keys of a kit.
@@ -118,6 +131,7 @@ func New(o Options) (*Kit, error) {
 		return nil, err
 	}
 	k := &Kit{stored: stored{Format: kitFormat, BackupKey: backup.String()}}
+	k.Founders = o.Founders
 	if k.EscrowKey, err = x509.MarshalPKCS8PrivateKey(o.EscrowKey); err != nil {
 		return nil, err
 	}
@@ -191,7 +205,7 @@ func (k *Kit) encode(s *sharing) ([]byte, error) {
 		return nil, err
 	}
 	defer clear(plain)
-	more, err := json.Marshal(appendix{k.LastSigned, s})
+	more, err := json.Marshal(appendix{k.LastSigned, k.Founders, s})
 	return slices.Concat(plain, more, []byte("\n")), err
 }
 
@@ -206,6 +220,7 @@ func decodeKit(name string, plain []byte) (*Kit, *sharing, error) {
 		return nil, nil, &userinput.Error{Name: name, Cause: "is not a kit, or is from a later release", Remedy: "install a newer release on this machine"}
 	}
 	k.LastSigned = more.LastSigned
+	k.Founders = more.Founders
 	if err := k.parseKeys(); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	}

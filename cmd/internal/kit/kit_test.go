@@ -19,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 func init() { workFactor = 2 }
@@ -188,6 +189,57 @@ func TestVerifyBackup(t *testing.T) {
 	other.Cluster = "c2"
 	_, err := k.VerifyBackup(other)
 	wantError(t, err, "this kit belongs to")
+}
+
+func TestVerifyBackupOfLaterNode(t *testing.T) {
+	id := func(node string) lifecycle.NodeID {
+		return lifecycle.NodeID(sha256Hex(spkiOf(ledgertest.NodeKey(node))))
+	}
+	// signedBy returns a backup of the last node. Each node admitted the next one at the given time.
+	signedBy := func(joined time.Time, nodes ...string) backup.Info {
+		last := nodes[len(nodes)-1]
+		i := backup.Info{Cluster: "c1", Node: last, Signer: &x509.Certificate{RawSubjectPublicKeyInfo: spkiOf(ledgertest.NodeKey(last))}}
+		for n, node := range nodes[1:] {
+			i.Lineage = must(i.Lineage.Extend(ledgertest.NodeKey(nodes[n]), "c1", id(node), lifecycle.Instant(joined.UnixMilli())))
+		}
+		return i
+	}
+	before, after := start.Add(-time.Second), start.Add(time.Second)
+	otherCluster, stolenLineage, backdated := signedBy(after, "n1", "n4"), signedBy(after, "stranger"), signedBy(before, "n1", "n4")
+	otherCluster.Cluster = "c2"
+	stolenLineage.Lineage = signedBy(after, "n1", "n4").Lineage
+	backdated.Lineage[0].Joined = lifecycle.Instant(after.UnixMilli())
+
+	created := newKit()
+	created.Founders = Founders{Keys: []lifecycle.NodeID{id("n1"), id("former")}, LastJoin: lifecycle.Instant(start.UnixMilli())}
+	k := must(open(must(created.Encrypt(secretKey)), secret))
+	check := func(acceptsFormer bool) {
+		t.Helper()
+		for name, tc := range map[string]struct {
+			backup backup.Info
+			want   bool
+		}{
+			"known node":                  {signedBy(before, "stranger", "n1"), true},
+			"joined later":                {signedBy(after, "n1", "n4"), true},
+			"joined through a later node": {signedBy(after, "stranger", "n1", "n4", "n5"), true},
+			"removed earlier":             {signedBy(before, "n1", "n4"), false},
+			"joined through a founder":    {signedBy(after, "former", "n4"), acceptsFormer},
+			"joined through a stranger":   {signedBy(after, "stranger", "n4"), false},
+			"another cluster":             {otherCluster, false},
+			"another node's lineage":      {stolenLineage, false},
+			"altered time":                {backdated, false},
+		} {
+			if node, err := k.VerifyBackup(tc.backup); (err == nil) != tc.want || (tc.want && node != tc.backup.Node) {
+				t.Errorf("%s: got %q, %v", name, node, err)
+			}
+		}
+	}
+	check(true)
+	newCluster(k).ceremony(t, k)
+	check(false)
+
+	_, err := newKit().VerifyBackup(signedBy(after, "n1"))
+	wantError(t, err, "has had no ceremony")
 }
 
 func FuzzUnmarshalAndPlan(f *testing.F) {

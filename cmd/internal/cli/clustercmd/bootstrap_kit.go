@@ -2,7 +2,10 @@ package clustercmd
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"crypto/x509"
 	_ "embed"
+	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"io/fs"
@@ -14,6 +17,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -64,10 +68,28 @@ func (d bootstrapDir) installKit(s *cmdutil.Session, chosen *kit.Public) (*kit.P
 		s.Notef("warning: %s was created with a kit, which the nodes do not get unless you pass --kit again", string(d))
 		return nil, nil
 	}
-	if public, err = custody.EnsureKit(s, string(d)); err != nil {
+	founders, err := d.founders()
+	if err != nil {
+		return nil, err
+	}
+	if public, err = custody.EnsureKit(s, string(d), founders); err != nil {
 		return nil, err
 	}
 	return public, public.WriteFile(d.path(nodeKitFile))
+}
+
+// founders returns the key that will endorse the cluster's first node.
+func (d bootstrapDir) founders() (kit.Founders, error) {
+	secret, err := d.readSecret()
+	if err != nil {
+		return kit.Founders{}, err
+	}
+	spki, err := x509.MarshalPKIXPublicKey(secret.FounderKey().Public())
+	if err != nil {
+		return kit.Founders{}, err
+	}
+	hash := sha256.Sum256(spki)
+	return kit.Founders{Keys: []lifecycle.NodeID{lifecycle.NodeID(hex.EncodeToString(hash[:]))}}, nil
 }
 
 // confirmKit gives the kit to a cluster whose nodes did not have its public file when they formed it.

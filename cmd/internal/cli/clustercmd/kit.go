@@ -76,7 +76,7 @@ func runClusterSetKit(s *cmdutil.Session) (err error) {
 		return err
 	}
 	if public == nil {
-		if public, result.Dir, err = createKitFor(s, cluster); err != nil {
+		if public, result.Dir, err = createKitFor(s, conn, cluster); err != nil {
 			return err
 		}
 	}
@@ -96,7 +96,7 @@ func runClusterSetKit(s *cmdutil.Session) (err error) {
 }
 
 // createKitFor creates a kit for a cluster that has none, or returns the kit of an earlier run.
-func createKitFor(s *cmdutil.Session, cluster *wire.Cluster) (public *kit.Public, dir string, err error) {
+func createKitFor(s *cmdutil.Session, conn *client.Client, cluster *wire.Cluster) (public *kit.Public, dir string, err error) {
 	if err := lifecycle.CheckName("cluster", cluster.Name); err != nil { // it becomes a file name
 		return nil, "", err
 	}
@@ -104,13 +104,36 @@ func createKitFor(s *cmdutil.Session, cluster *wire.Cluster) (public *kit.Public
 	if _, err := os.Stat(filepath.Join(dir, kit.PublicFileName)); err != nil && cluster.Kit != nil {
 		return nil, "", cmdutil.Usagef("cluster %s already has a kit: pass its public file, or that of a new kit, with --kit", cluster.Name)
 	}
-	if public, err = custody.EnsureKit(s, dir); err != nil {
+	founders, err := currentMembers(s, conn)
+	if err != nil {
+		return nil, "", err
+	}
+	if public, err = custody.EnsureKit(s, dir, founders); err != nil {
 		return nil, "", err
 	}
 	if advice := custody.KitAdvice(dir); advice != "" {
 		s.Notef("warning: %s", advice)
 	}
 	return public, dir, nil
+}
+
+// currentMembers returns the nodes whose backups a new kit accepts.
+func currentMembers(s *cmdutil.Session, conn *client.Client) (members kit.Founders, err error) {
+	for cursor := ""; ; {
+		page, err := conn.Nodes(s.Ctx, client.Consistency(wire.Linearizable), client.Page(wire.MaxListLimit, cursor))
+		if err != nil {
+			return kit.Founders{}, err
+		}
+		for _, n := range page.Items {
+			members.LastJoin = max(members.LastJoin, lifecycle.Instant(n.Joined.At))
+			if n.Status != lifecycle.Removed {
+				members.Keys = append(members.Keys, lifecycle.NodeID(n.ID))
+			}
+		}
+		if cursor = string(page.Next); cursor == "" {
+			return members, nil
+		}
+	}
 }
 
 // setKit makes the changes that the cluster still needs to use a kit, and returns the name of its

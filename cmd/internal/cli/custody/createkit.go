@@ -26,15 +26,28 @@ func ReadPublicKit(s *cmdutil.Session, name string) (*kit.Public, error) {
 		return nil, err
 	}
 	s.Notef("kit fingerprint: %s", fingerprint)
+	if public.Root == nil { // a root must sign the cluster's CAs in a ceremony anyway
+		s.Notef("A kit from chancery ceremony init cannot verify the cluster's backups until you have held one ceremony: chancery ceremony request --out request")
+	}
 	return public, nil
 }
 
 // EnsureKit returns the kit whose public file is in dir, or else creates a kit without a root there.
 // It prompts for the passphrase on a terminal, and otherwise generates one and writes it to dir.
-func EnsureKit(s *cmdutil.Session, dir string) (*kit.Public, error) {
+func EnsureKit(s *cmdutil.Session, dir string, founders kit.Founders) (*kit.Public, error) {
+	source, err := PrepareKit(s, dir)
+	if err != nil {
+		return nil, err
+	}
+	return source(founders)
+}
+
+// PrepareKit is like EnsureKit for a caller that does not know the founders yet. It prompts now, and
+// the result creates the kit.
+func PrepareKit(s *cmdutil.Session, dir string) (kit.Source, error) {
 	public, err := kit.ReadPublic(filepath.Join(dir, kit.PublicFileName))
 	if !errors.Is(err, fs.ErrNotExist) {
-		return public, err
+		return public.Source(), err
 	}
 	if err := guard.Secrets(); err != nil {
 		return nil, err
@@ -49,7 +62,7 @@ func EnsureKit(s *cmdutil.Session, dir string) (*kit.Public, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	return kit.Create(dir, passphrase)
+	return func(founders kit.Founders) (*kit.Public, error) { return kit.Create(dir, passphrase, founders) }, nil
 }
 
 // KitAdvice tells the user to move the secret files of a kit out of dir. It returns "" once they are gone.

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	initTimeout                   = time.Minute
+	initTimeout                   = 3 * time.Minute // includes generating the kit
 	initSentence cmdutil.Sentence = "Created cluster {name}"
 )
 
@@ -60,15 +60,22 @@ func runInit(c *cli.Context) error {
 	if err := daemon.CheckInit(conf, dir); err != nil {
 		return err
 	}
-	public, advice, err := kitForInit(c, dir)
+	source, err := kitForInit(c, dir)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(c.Context, initTimeout)
 	defer cancel()
-	id, err := daemon.InitWithKit(ctx, conf, public, dir, cmdutil.Version, slog.New(slog.DiscardHandler))
+	id, err := daemon.InitWithKit(ctx, conf, source, dir, cmdutil.Version, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
+	}
+	advice := "The cluster has no kit, and so no backups. On your workstation, run: chancery cluster set-kit"
+	if source != nil {
+		_ = sudo.AsCaller(func() error { // the service user may be unable to read dir
+			advice = custody.KitAdvice(dir)
+			return nil
+		})
 	}
 	summary := done(initSentence, conf.Cluster.Name+" on "+conf.NodeName)
 	summary.AddField("Cluster ID", id)
@@ -84,23 +91,34 @@ func runInit(c *cli.Context) error {
 	return nil
 }
 
-// kitForInit returns the new cluster's kit, and what the user must do about it. Without --kit and a
-// terminal it returns no kit, because a generated passphrase would have to be written on this node.
-func kitForInit(c *cli.Context, dir string) (public *kit.Public, advice string, err error) {
+// kitForInit returns the source of the new cluster's kit. Without --kit and a terminal it returns nil,
+// because a generated passphrase would have to be written on this node.
+func kitForInit(c *cli.Context, dir string) (source kit.Source, err error) {
 	err = cmdutil.WithLocalSession(c, []cmdutil.Flag{publicKitFlag()}, func(s *cmdutil.Session) error {
-		return sudo.AsCaller(func() (err error) {
+		return sudo.AsCaller(func() error {
 			switch {
 			case s.IsSet("kit"):
-				public, err = custody.ReadPublicKit(s, s.String("kit"))
+				public, err := custody.ReadPublicKit(s, s.String("kit"))
+				source = public.Source()
 				return err
 			case !s.Interactive():
-				advice = "The cluster has no kit, and so no backups. On your workstation, run: chancery cluster set-kit"
 				return nil
 			}
-			if public, err = custody.EnsureKit(s, dir); err != nil {
+			create, err := custody.PrepareKit(s, dir)
+			source = ownedByCaller(create, dir)
+			return err
+		})
+	})
+	return source, err
+}
+
+// ownedByCaller returns a Source that creates the kit in dir for the user who ran sudo.
+func ownedByCaller(create kit.Source, dir string) kit.Source {
+	return func(founders kit.Founders) (public *kit.Public, err error) {
+		err = sudo.AsCaller(func() (err error) {
+			if public, err = create(founders); err != nil {
 				return err
 			}
-			advice = custody.KitAdvice(dir)
 			for _, name := range []string{kit.FileName, kit.PublicFileName} {
 				if err := sudo.ChownToCaller(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					return err
@@ -108,6 +126,6 @@ func kitForInit(c *cli.Context, dir string) (public *kit.Public, advice string, 
 			}
 			return nil
 		})
-	})
-	return public, advice, err
+		return public, err
+	}
 }

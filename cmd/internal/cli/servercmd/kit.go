@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -47,21 +46,20 @@ func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer string, er
 	case err != nil && !errors.Is(err, kit.ErrUnknownSigner):
 		return "", cmdutil.CheckFailedf("%v", err)
 	case err == nil && s.Profile.CA == "":
-		return node + ", as the kit proves (a member at the ceremony of " + k.LastRequest.Format(time.DateOnly) + ")", nil
+		return node + ", as the kit proves", nil
 	}
-	knownToKit := err == nil
+	kitErr := err
 	writer, err = origin(s, i)
 	switch {
 	case err == nil:
 		return writer, nil
 	case cmdutil.DescribeError(err).Exit != cmdutil.ExitCheckFailed: // the bundle cannot be read
-	case knownToKit:
-		return "", cmdutil.CheckFailedf("the backup may be forged: its signer %s was a member at the kit's last ceremony, but the CA bundle %s does not verify it. "+
-			"If that is not the cluster's current bundle and no node was compromised since the ceremony, run the command without --ca, CHANCERY_CA and a context. "+
+	case kitErr == nil:
+		return "", cmdutil.CheckFailedf("the backup may be forged: the kit accepts its signer %s, but the CA bundle %s does not verify it. "+
+			"If that is not the cluster's current bundle and no node was compromised since the kit's last ceremony, run the command without --ca, CHANCERY_CA and a context. "+
 			"Otherwise specify another node's backup as FILE", node, s.Profile.CA)
 	case s.Profile.CA == "":
-		err = cmdutil.CheckFailedf("the backup may be forged, because its signer is neither a member at the kit's last ceremony nor in --ca: " +
-			"specify another node's backup as FILE, or pass a CA bundle that contains its signer with --ca")
+		err = cmdutil.CheckFailedf("%v. It may be forged: specify another node's backup as FILE, or pass a CA bundle that contains its signer with --ca", kitErr)
 	}
 	return "", err
 }
