@@ -30,6 +30,9 @@ import (
 // maxSignatures limits how often one change is signed, because what it replaces can change meanwhile.
 const maxSignatures = 3
 
+// errUnwantedSharing ends a call. Without a signature, the cluster would create the same shared CA.
+var errUnwantedSharing = errors.New("sign the change: the node planned a shared CA, which you did not request; run the command again")
+
 // change carries out a call. It signs it if the client has a key, or if the leader requires that.
 func (c *Client) change(ctx context.Context, cl *call, out any) error {
 	if !cl.mutation {
@@ -79,7 +82,7 @@ func (c *Client) signAndSend(ctx context.Context, cl *call, out any) (unsignable
 			break // another signature would be rejected for the same reason
 		}
 		if signed, err = c.signChange(ctx, cl, refusal); err != nil {
-			return true, err
+			return !errors.Is(err, errUnwantedSharing), err
 		}
 		_, err = c.do(ctx, cl, out)
 	}
@@ -161,7 +164,7 @@ func (c *Client) buildChange(cl *call, inputs *wire.SigningInputs) (*translate.S
 		return nil, fmt.Errorf("sign the change: %w", err)
 	}
 	if ca, ok := signable.Change.Body.(*command.CreateIssuer); ok && cl.unshared && ca.Key.Sharing != nil {
-		return nil, errors.New("sign the change: the node planned a shared CA, which you did not request; run the command again")
+		return nil, errUnwantedSharing
 	}
 	return signable, cmp.Or(c.checkRead(cl, signable.Change), c.checkNodeNames(signable.Change))
 }

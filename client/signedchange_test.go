@@ -3,7 +3,9 @@ package client
 import (
 	"crypto/ed25519"
 	"encoding/json"
+	"errors"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -102,6 +104,31 @@ func TestRotationIsSignedAgainOnlyForAnotherVersion(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRefusedSharedCAIsNotSentUnsigned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get(wire.HeaderSignature) != wire.SignatureOffer { // signatures are optional
+				answer(w, 1, 10, wire.Operation{Complete: true})
+				return
+			}
+			sharing := &command.Sharing{Sharing: lifecycle.Sharing{EscrowKey: []byte("the kit's key")}}
+			shared := &command.CreateIssuer{Of: lifecycle.RootIssuer, Key: command.CreateKey{Name: "corp", Custody: lifecycle.Shared, Sharing: sharing}}
+			e := wire.Errorf(wire.SignatureRequired, "sign it")
+			e.Signing = &wire.SigningInputs{Cluster: "c1", Epoch: 1, Actor: "ops", Kind: uint16(command.KindCreateIssuer), Plan: command.Marshal(shared)}
+			w.WriteHeader(e.HTTPStatus())
+			if err := json.NewEncoder(w).Encode(e); err != nil {
+				t.Error(err)
+			}
+		})
+		t.Setenv("SSH_AUTH_SOCK", filepath.Join(t.TempDir(), "agent")) // the client offers to sign, unasked
+		c := newClient(t, Config{Addrs: []string{node.URL}, Cluster: "c1"})
+		_, err := c.CreateIssuer(t.Context(), wire.CreateIssuer{Name: "corp", Kind: lifecycle.RootIssuer}, RefuseSharedCA())
+		if !errors.Is(err, errUnwantedSharing) {
+			t.Errorf("got error %v, want %v", err, errUnwantedSharing)
+		}
+	})
 }
 
 func TestProviderKeysFromReadNeedBase(t *testing.T) {
