@@ -109,8 +109,9 @@ func (x *tx) willNeedSignature(p *lifecycle.Principal, body command.Body) bool {
 	case *command.AddToken:
 		// Apply accepts an admin's unsigned token for itself, but the leader refuses the request.
 		// Clients sign a login only after the switch.
-		isLogin := c.Label == lifecycle.SessionLabel || c.Label == command.LoginLabel
-		if !isLogin && permission.Holds(p, permission.TokenEdit, "") {
+		isLogin := c.Label == command.LoginLabel && x.head.Source.Kind() == lifecycle.FromSSHKey
+		isSession := c.Label == lifecycle.SessionLabel && c.ExpiresAt <= x.now().Add(lifecycle.Day)
+		if !isLogin && !isSession && permission.Holds(p, permission.TokenEdit, "") {
 			return true
 		}
 	}

@@ -3,8 +3,11 @@ package state_test
 import (
 	"crypto/sha256"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
@@ -57,6 +60,29 @@ func (c upgradedCluster) expectSwitch(when string, want bool) {
 	}
 }
 
+// addSSHKey gives the admin an SSH key, and returns it as a source.
+func (c upgradedCluster) addSSHKey() lifecycle.Source {
+	c.t.Helper()
+	key, err := ssh.NewPublicKey(ledgertest.PrincipalKey("the admin's SSH key").Public())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	admin := c.View().Principal(ledgertest.Admin)
+	c.signed(&command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: admin.Name, Kind: admin.Kind, Grants: admin.Grants, Certs: admin.Certs,
+		SSHKeys: []string{strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))}}})
+	return lifecycle.FromSSHKey.Of(ssh.FingerprintSHA256(key))
+}
+
+// logIn creates the token of an unsigned login.
+func (c upgradedCluster) logIn(key lifecycle.Source) {
+	c.t.Helper()
+	login := c.Command(&command.AddToken{ID: "daily-login", Principal: ledgertest.Admin, Label: command.LoginLabel, Hash: make([]byte, sha256.Size), ExpiresAt: c.Clock().At().Add(lifecycle.Hour)})
+	login.Header.Source = key
+	if o, err := c.Propose(c.t.Context(), login); err != nil || !o.OK() {
+		c.t.Fatalf("log in: %v, %v", o.Err(), err)
+	}
+}
+
 func addAuditor(name string) *command.AddPrincipal {
 	return &command.AddPrincipal{Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Service, Grants: []lifecycle.Grant{{Role: lifecycle.Auditor, Keys: "*"}}}}
 }
@@ -64,6 +90,7 @@ func addAuditor(name string) *command.AddPrincipal {
 func TestSwitchWaitsForThirtyDaysWithoutUnsignedChanges(t *testing.T) {
 	c := newUpgradedCluster(t)
 	c.signed(addAuditor("first"))
+	loginKey := c.addSSHKey()
 	c.passDays(29)
 	c.expectSwitch("29 days after the raise", false)
 
@@ -76,7 +103,7 @@ func TestSwitchWaitsForThirtyDaysWithoutUnsignedChanges(t *testing.T) {
 	c.expectSwitch("29 days after an unsigned change", false)
 
 	// A login, a withdrawal and a refused change do not restart the wait.
-	c.Must(t, &command.AddToken{ID: "daily-login", Principal: ledgertest.Admin, Label: command.LoginLabel, Hash: make([]byte, sha256.Size), ExpiresAt: c.Clock().At().Add(lifecycle.Hour)})
+	c.logIn(loginKey)
 	c.Must(t, &command.RevokePrincipal{Name: "second"})
 	if o := c.Do(t, addAuditor("first")); o.OK() {
 		t.Fatal("a name was used twice")
@@ -118,10 +145,12 @@ func TestOmittedSignedChangesKeepsItsValue(t *testing.T) {
 }
 
 func TestAdminsUnsignedTokenDelaysTheSwitch(t *testing.T) {
-	c := newUpgradedCluster(t)
-	c.signed(addAuditor("first"))
-	c.passDays(29)
-	c.Must(t, &command.AddToken{ID: "rotated-token", Principal: ledgertest.Admin, Hash: make([]byte, sha256.Size), ExpiresAt: c.Clock().At().Add(lifecycle.Day)})
-	c.passDays(2)
-	c.expectSwitch("two days after a job rotated its token", false)
+	for _, label := range []string{"", command.LoginLabel, lifecycle.SessionLabel} {
+		c := newUpgradedCluster(t)
+		c.signed(addAuditor("first"))
+		c.passDays(29)
+		c.Must(t, &command.AddToken{ID: "rotated-token", Principal: ledgertest.Admin, Label: label, Hash: make([]byte, sha256.Size), ExpiresAt: c.Clock().At().Add(7 * lifecycle.Day)})
+		c.passDays(2)
+		c.expectSwitch("two days after a job rotated its token with the label "+label, false)
+	}
 }
