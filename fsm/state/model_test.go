@@ -68,6 +68,7 @@ type law struct {
 	gone   map[string]lifecycle.Condition // instances in a final condition
 	final  map[lifecycle.State]bool       // terminal states
 	stands map[uint64]bool                // fences that were seen to stand
+	newest map[lifecycle.KeyID]uint64     // the highest version that has been active
 }
 
 type naive struct {
@@ -79,7 +80,7 @@ type naive struct {
 func newLaw() *law {
 	return &law{states: map[string]*naive{}, ended: map[string]bool{}, out: map[string]bool{}, mute: map[string]bool{},
 		closed: map[string]map[string]bool{}, reason: map[string]lifecycle.Reason{}, gone: map[string]lifecycle.Condition{},
-		stands: map[uint64]bool{}, final: map[lifecycle.State]bool{lifecycle.Compromised: true, lifecycle.Destroyed: true}}
+		newest: map[lifecycle.KeyID]uint64{}, stands: map[uint64]bool{}, final: map[lifecycle.State]bool{lifecycle.Compromised: true, lifecycle.Destroyed: true}}
 }
 
 func (l *law) observe(t *rapid.T, before, after *state.View, cmd *command.Command, o state.Outcome) {
@@ -125,6 +126,7 @@ func (l *law) predict(before, after *state.View, cmd *command.Command, o state.O
 	case *command.ActivateVersion:
 		l.retire(c.Key)
 		set(c.Key, c.Version, lifecycle.Active)
+		l.newest[c.Key] = max(l.newest[c.Key], c.Version)
 	case *command.SuspendVersion:
 		set(c.Key, c.Version, lifecycle.Suspended)
 	case *command.ResumeVersion:
@@ -158,9 +160,11 @@ func (l *law) predict(before, after *state.View, cmd *command.Command, o state.O
 		l.states[name(c.Key, c.Version)] = &naive{state: lifecycle.PreActivation, emergency: true}
 	case *command.BindInstance: // the first one of an emergency
 		awaited := before.OpenTransfer(c.Key, c.Version, c.Node) != nil || before.Instance(c.Key, c.Version, c.Node).Condition == lifecycle.Pending
-		if v := l.states[name(c.Key, c.Version)]; v.emergency && v.state == lifecycle.PreActivation && awaited && before.Node(c.Node).Signs() {
+		overtaken := l.newest[c.Key] > c.Version
+		if v := l.states[name(c.Key, c.Version)]; v.emergency && v.state == lifecycle.PreActivation && awaited && !overtaken && before.Node(c.Node).Signs() {
 			l.retire(c.Key)
 			v.state = lifecycle.Active
+			l.newest[c.Key] = c.Version
 		}
 	case *command.BeginErasure:
 		l.states[name(c.Key, c.Version)].erasing = true
