@@ -44,6 +44,9 @@ func (s *Service) DemoteNode(ctx context.Context, req Request, name string, chec
 		if err := checkQuorum(v, n); err != nil {
 			return nil, nil, err
 		}
+		if err := s.checkQuorumWithout(ctx, n); err != nil { // checkQuorum may not know yet of a voter that has just failed
+			return nil, nil, err
+		}
 		if req.DryRun {
 			return body, refs, nil
 		}

@@ -305,7 +305,7 @@ func (s *Service) checkQuorumWithout(ctx context.Context, n *lifecycle.Node) err
 	}
 	slices.Sort(missing)
 	return Refuse(state.NotReady, "bring the missing voters back, or remove them first: chancery status",
-		"with %s removed, the cluster would have no quorum (%d of %d voters available, %d needed; unavailable: %s)",
+		"without the vote of %s, the cluster would have no quorum (%d of %d voters available, %d needed; unavailable: %s)",
 		n.Name, available, remaining, needed, strings.Join(missing, ", "))
 }
 

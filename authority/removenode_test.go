@@ -107,6 +107,15 @@ func TestRemovalKeepsTheQuorum(t *testing.T) {
 	}
 }
 
+func TestDemotionNoticesVoterThatHasJustFailed(t *testing.T) {
+	f := buildVoters(t, "n1", "node2", "node3")
+	f.setDown(func(name string) bool { return name == "node2" })
+	f.refusedUnchanged(state.NotReady, func() error {
+		_, err := f.service.DemoteNode(ctx, as("admin"), "node3", quorumRemains)
+		return err
+	})
+}
+
 func TestVoterFailsDuringRemoval(t *testing.T) {
 	f := buildVoters(t, "n1", "node2", "node3")
 	f.setDown(func(string) bool { return f.status("node3") == lifecycle.Quarantined })
