@@ -16,10 +16,15 @@ type lostKeys struct {
 	pinned   map[lifecycle.KeyID]bool
 	failures []string // one sentence for each version
 
-	// An issuing CA's former version still signs the CRL for its certificates.
-	issuing   map[lifecycle.KeyID]bool
-	former    map[versionID]bool   // the deactivated versions that a restore loses
-	formerCAs map[string]versionID // the same for issuing CAs, by the kid of each key pair
+	// A CA's former version still signs a CRL that the certificates below it need.
+	roots  map[lifecycle.KeyID]bool
+	former map[versionID]bool // the deactivated versions that a restore loses
+	cas    map[string]caLink  // the unrevoked CA certificates, by kid
+}
+
+type caLink struct {
+	version   versionID
+	parentKID string
 }
 
 type versionID struct {
@@ -28,7 +33,7 @@ type versionID struct {
 }
 
 func newLostKeys() *lostKeys {
-	return &lostKeys{pinned: map[lifecycle.KeyID]bool{}, issuing: map[lifecycle.KeyID]bool{}, former: map[versionID]bool{}, formerCAs: map[string]versionID{}}
+	return &lostKeys{pinned: map[lifecycle.KeyID]bool{}, roots: map[lifecycle.KeyID]bool{}, former: map[versionID]bool{}, cas: map[string]caLink{}}
 }
 
 // LostKeys reads a decrypted backup, and describes each key version that verifiers pin and that has no
@@ -68,27 +73,45 @@ func (l *lostKeys) addRow(t state.Table, row []byte) error {
 		if err := command.Unmarshal(row, &issuer); err != nil {
 			return err
 		}
-		l.issuing[issuer.Name] = issuer.Kind != lifecycle.RootIssuer
+		l.roots[issuer.Name] = issuer.Kind == lifecycle.RootIssuer
 	case state.TableCACerts:
 		var ca lifecycle.CACert
 		if err := command.Unmarshal(row, &ca); err != nil {
 			return err
 		}
-		if id := (versionID{ca.Issuer, ca.Version}); l.former[id] && l.issuing[ca.Issuer] && ca.Revocation == nil {
-			l.formerCAs[ca.KID] = id
+		if ca.Revocation == nil {
+			l.cas[ca.KID] = caLink{versionID{ca.Issuer, ca.Version}, ca.ParentKID}
 		}
 	case state.TableTallies:
 		var tally lifecycle.CertTally
 		if err := command.Unmarshal(row, &tally); err != nil {
 			return err
 		}
-		if id := l.formerCAs[tally.KID]; l.former[id] && int64(tally.LastNotAfter) > time.Now().UnixMilli() {
-			delete(l.former, id) // report it once
-			l.failures = append(l.failures, fmt.Sprintf("%s version %d has no escrow copy, so after a restore nothing signs the CRL for its certificates, which are valid until %s",
-				id.key, id.number, tally.LastNotAfter))
-		}
+		l.addTally(&tally)
 	}
 	return nil
+}
+
+// addTally reports the former versions in the chain of a CA that has valid certificates. A root's own
+// tally does not count, because it covers CA certificates, which stay valid for years after their last use.
+func (l *lostKeys) addTally(tally *lifecycle.CertTally) {
+	ca, ok := l.cas[tally.KID]
+	if !ok || l.roots[ca.version.key] || int64(tally.LastNotAfter) <= time.Now().UnixMilli() {
+		return
+	}
+	for range len(l.cas) { // bounded, because CAs can certify each other
+		if l.former[ca.version] {
+			delete(l.former, ca.version) // report it once
+			l.failures = append(l.failures, fmt.Sprintf("%s version %d has no escrow copy, so after a restore nothing signs the CRL for certificates that are valid until %s",
+				ca.version.key, ca.version.number, tally.LastNotAfter))
+		}
+		if l.roots[ca.version.key] {
+			return
+		}
+		if ca, ok = l.cas[ca.parentKID]; !ok {
+			return
+		}
+	}
 }
 
 // isLostWithTheNodes reports whether a version signs or is about to, and only the nodes' key stores have

@@ -67,3 +67,31 @@ func TestFormerCAVersionIsLostWhileItsCertificatesAreValid(t *testing.T) {
 		}
 	}
 }
+
+func TestFormerRootVersionIsLostWhileCertificatesBelowItAreValid(t *testing.T) {
+	now := lifecycle.Instant(time.Now().UnixMilli())
+	escrowed := &lifecycle.SharedVersion{Provenance: lifecycle.Dealt, Escrow: []byte("envelope")}
+	for lastExpiry, want := range map[lifecycle.Instant]bool{now.Add(lifecycle.Day): true, now.Add(-lifecycle.Day): false} {
+		l := newLostKeys()
+		for _, row := range []struct {
+			table state.Table
+			value any
+		}{
+			{state.TableVersions, lifecycle.Version{Key: "corp", Number: 1, State: lifecycle.Deactivated, Shared: escrowed}},
+			{state.TableVersions, lifecycle.Version{Key: "root", Number: 1, State: lifecycle.Deactivated}},
+			{state.TableIssuers, lifecycle.Issuer{Name: "corp", Kind: lifecycle.IssuingIssuer}},
+			{state.TableIssuers, lifecycle.Issuer{Name: "root", Kind: lifecycle.RootIssuer}},
+			{state.TableCACerts, lifecycle.CACert{Issuer: "corp", Version: 1, KID: "corp-kid", ParentKID: "root-kid"}},
+			{state.TableCACerts, lifecycle.CACert{Issuer: "root", Version: 1, KID: "root-kid", ParentKID: "root-kid"}},
+			{state.TableTallies, lifecycle.CertTally{KID: "corp-kid", LastNotAfter: lastExpiry}},
+			{state.TableTallies, lifecycle.CertTally{KID: "root-kid", LastNotAfter: now.Add(1000 * lifecycle.Day)}},
+		} {
+			if err := l.addRow(row.table, command.Marshal(row.value)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if named := strings.HasPrefix(strings.Join(l.failures, ""), "root version 1 "); named != want {
+			t.Errorf("certificates until %s: got the failures %q, want one: %t", lastExpiry, l.failures, want)
+		}
+	}
+}
