@@ -85,18 +85,26 @@ func (in *incident) remaining() (steps []wire.ManualStep) {
 	add := func(urgency wire.Urgency, command, format string, args ...any) {
 		steps = append(steps, wire.ManualStep{Description: fmt.Sprintf(format, args...), Command: command, Urgency: urgency})
 	}
-	var issuers, others []string
+	var issuers, replaced, retired []string
 	for _, k := range in.replaceableKeys() {
-		if k.Issuer {
+		switch {
+		case k.Issuer:
 			issuers = append(issuers, k.Key)
-		} else {
-			others = append(others, k.Key)
+		case slices.Contains(k.Shared, k.Active):
+			replaced = append(replaced, k.Key)
+		default:
+			retired = append(retired, versionList(k.Key, k.Shared))
 		}
 	}
-	if !in.s.Bool("replace-shared-keys") && len(issuers)+len(others) > 0 {
+	if in.s.Bool("replace-shared-keys") {
+		if len(replaced) > 0 {
+			add(wire.StopSigning, "", "Give verifiers the new public keys of %s, and re-sign what the old ones signed", strings.Join(replaced, ", "))
+		}
+		if len(retired) > 0 {
+			add(wire.StopSigning, "", "Remove the revoked public keys of %s from verifiers, and re-sign what they signed", strings.Join(retired, ", "))
+		}
+	} else if len(in.replaceableKeys()) > 0 {
 		add(wire.StopSigning, rerun+" --replace-shared-keys", "Replace the shared keys, which are still trusted. This invalidates everything that they signed on any node")
-	} else if len(others) > 0 {
-		add(wire.StopSigning, "", "Give verifiers the new public keys of %s, and re-sign what the old ones signed", strings.Join(others, ", "))
 	}
 	if len(issuers) > 0 {
 		add(wire.RestoreService, "", "Renew all certificates of %s with their requesters' credentials once the CA key is replaced. "+
