@@ -34,6 +34,7 @@ const (
 	originalChainFails
 	chainHasFailed
 	outsideLimits
+	unsharedChain
 )
 
 // inUse reports whether the search considers a certificate. Any certificate on hold needs its CA's CRL,
@@ -56,6 +57,8 @@ func (id searchID) matches(v *Validity, cert *lifecycle.Certificate) bool {
 		return v.End(cert) <= max(v.cluster.Now, v.cluster.View.Clock())
 	case outsideLimits:
 		return v.CheckLimits(cert, nil).Deadline != nil
+	case unsharedChain:
+		return v.unsharedInChain(v.cluster.View.CACertByKID(id.kid), cert) != nil
 	}
 	return true
 }

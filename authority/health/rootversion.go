@@ -21,7 +21,11 @@ func (p *problems) pendingRootMoves() {
 		}
 		p.record(Problem{Code: codeRootMovePending, Key: is.Name,
 			Message: fmt.Sprintf("version %d of the root %s still certifies %s, although version %d is active", certifying, is.Parent, is.Name, active),
-			Hint: fmt.Sprintf("give every verifier the roots from chancery issuer show %s --roots FILE, then run: chancery issuer move %s --parent %[1]s",
-				is.Parent, is.Name)}, string(is.Name), "")
+			Hint:    moveHint(is.Name, is.Parent)}, string(is.Name), "")
 	}
+}
+
+// moveHint says how to move an issuing CA below the active version of its parent.
+func moveHint(issuer, parent lifecycle.KeyID) string {
+	return fmt.Sprintf("give every verifier the roots from chancery issuer show %s --roots FILE, then run: chancery issuer move %s --parent %[1]s", parent, issuer)
 }

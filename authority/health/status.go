@@ -57,7 +57,7 @@ func (s Status) Findings() []Finding {
 	p := &problems{Status: s}
 	p.run(AboutCluster, p.nodes, p.brokenLinks, p.quorum, p.unsignedChanges, p.recoveryUnconfirmed, p.distance, p.auditAndBackups, p.backupsOff, p.backupsLocal, p.credential, p.nodeTLS, p.openFences, p.approvals, p.webhooks, p.skippedMessages)
 	p.run(AboutCluster, func() { p.slowDisks(true) })
-	p.run(AboutIssuer, p.issuers, func() { p.unlistedCAs(true) }, p.cannotIssue, p.ceremony, func() { p.expiringChains(true) })
+	p.run(AboutIssuer, p.issuers, func() { p.unlistedCAs(true) }, p.cannotIssue, p.unsharedFormerCAs, p.ceremony, func() { p.expiringChains(true) })
 	p.run(AboutCluster, p.kitMissing, p.kitAccess)
 	p.run(AboutCluster, p.pendingKeys, func() { p.unconfirmedKeys(true) })
 	p.found = append(p.found, s.Keys.found...)

@@ -2,9 +2,11 @@ package health
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 const codeKeyNotShared Code = "key_not_shared" // a notice if the key stores cannot share the key
@@ -35,7 +37,7 @@ func (c Cluster) unsharedKey(k *lifecycle.Key) (problems, notices []Problem) {
 		return found(hint, "%s still signs with version %d, which is not shared, %s", k.ID, active.Number, risk), nil
 	}
 	if parent := c.unsharedFormerParent(k, active); parent != nil {
-		return found("once verifiers trust the current version of "+string(parent.Key)+": "+rotateHint(k),
+		return found(moveHint(k.ID, parent.Key),
 			"%s is certified by %s version %d, which is not shared, %s", k.ID, parent.Key, parent.Number, risk), nil
 	}
 	return nil, nil
@@ -63,10 +65,10 @@ func (c Cluster) shareByRotationHint(k *lifecycle.Key) string {
 }
 
 // unsharedFormerParent returns the version that certified an issuing CA's active version, if the parent
-// has since replaced that version with a shared one. Only a rotation moves the CA below the new version.
+// has since replaced that version with a shared one. The CA stays there until an admin moves it.
 func (c Cluster) unsharedFormerParent(k *lifecycle.Key, active *lifecycle.Version) *lifecycle.Version {
 	is, ca := c.View.Issuer(k.ID), c.View.CACertByKID(active.Shared.KID)
-	if is == nil || is.Kind != lifecycle.IssuingIssuer || ca == nil || k.Newest != k.Active {
+	if is == nil || is.Kind != lifecycle.IssuingIssuer || ca == nil {
 		return nil
 	}
 	signer := c.View.CurrentLink(ca).Parent()
@@ -79,6 +81,66 @@ func (c Cluster) unsharedFormerParent(k *lifecycle.Key, active *lifecycle.Versio
 		return nil
 	}
 	return former
+}
+
+// unsharedFormerCAs reports the CA versions that a shared version has replaced, while valid certificates
+// depend on their CRLs. Their key pairs cannot be shared, so only renewing those certificates helps.
+func (p *problems) unsharedFormerCAs() {
+	if p.View.Cluster().EscrowKey() == nil {
+		return
+	}
+	validity, reported := newFailureValidity(p.View, p.Now), map[lifecycle.KeyID]bool{}
+	for _, ca := range p.View.CACerts("") {
+		if reported[ca.Issuer] || ca.IsRoot() || p.Now > p.View.CertTally(ca.KID).LastNotAfter {
+			continue
+		}
+		version := p.View.Version(ca.Issuer, ca.Version)
+		if version.State != lifecycle.Deactivated && slices.ContainsFunc(Chain(p.View, ca), p.wasReplacedByShared) {
+			continue // unsharedKey reports it, and a renewal would get the same chain
+		}
+		unshared := validity.unsharedInChain(ca, nil)
+		if unshared == nil || !p.Dependents.hasUnrenewedBelow(validity, ca, unshared) {
+			continue
+		}
+		reported[ca.Issuer] = true
+		p.record(Problem{Code: codeKeyNotShared, Key: ca.Issuer,
+			Message: fmt.Sprintf("certificates that %s issued before %s depend on %s version %d, which is not shared, so the loss of a node or a restore stops their CRL",
+				ca.Issuer, max(version.DeactivatedAt, ca.BoundAt), unshared.Issuer, unshared.Version),
+			Hint: fmt.Sprintf("renew them, or wait until their holders do: chancery cert list --issuer %s --status current --leaf", ca.Issuer),
+		}, string(ca.Issuer), "")
+	}
+}
+
+// unsharedInChain returns the first CA that wasReplacedByShared in the chain that ca delivered with cert,
+// or in any of its chains if cert is nil.
+func (v *Validity) unsharedInChain(ca *lifecycle.CACert, cert *lifecycle.Certificate) *lifecycle.CACert {
+	for _, link := range v.DeliveredChain(ca, cert) {
+		if v.cluster.wasReplacedByShared(link.CA) {
+			return link.CA
+		}
+	}
+	return nil
+}
+
+// hasUnrenewedBelow reports whether ca may have a certificate without a successor whose chain is not
+// shared. New certificates get a shared chain, so issuing does not restart the search.
+func (d *Dependents) hasUnrenewedBelow(v *Validity, ca, unshared *lifecycle.CACert) bool {
+	tally := v.cluster.View.CertTally(ca.KID)
+	if tally.HasUnstored(v.cluster.Now) && v.cluster.View.Key(ca.Issuer).Active != ca.Version {
+		return true
+	}
+	_, complete := d.findUnrenewed(v, searchID{kid: ca.KID, filter: unsharedChain}, fmt.Sprint(unshared.KID, ca.BoundAt), state.DefaultCertPage)
+	return !complete
+}
+
+// wasReplacedByShared reports whether ca belongs to a version that is not shared and still signs CRLs,
+// of a key that is shared now. Other rules report a CA that has lost its node.
+func (c Cluster) wasReplacedByShared(ca *lifecycle.CACert) bool {
+	version := c.View.Version(ca.Issuer, ca.Version)
+	if version.Shared != nil || version.State != lifecycle.Deactivated || !version.MayUphold() {
+		return false
+	}
+	return c.View.Key(ca.Issuer).Custody == lifecycle.Shared && len(c.CAHolders(ca).Remaining()) > 0
 }
 
 func activateEarlyHint(k *lifecycle.Key) string {
