@@ -1,6 +1,8 @@
 package keycmd
 
 import (
+	"fmt"
+
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
@@ -59,7 +61,28 @@ func replaceKey(s *cmdutil.Session) error {
 		levels = []string{level}
 	}
 	op, err := cmdutil.Call(s, cmdutil.WithName(s, (*client.Client).Replace, r), append(operation.WaitOptions(s, levels[0]), client.Patience(cmdutil.LeaderTimeout))...)
+	if wire.CodeOf(err) == wire.SignatureRequired && reason.IsCompromise() && !s.Bool("plan") {
+		return revokeWithoutReplacement(s, r, err)
+	}
 	return operation.FinishWith(s, func(op *wire.Operation) error { return printReplaced(s, op) }, op, err, levels...)
+}
+
+// revokeWithoutReplacement stops a compromised key for a caller who cannot sign its replacement, because
+// a revocation needs no signature. It returns the refusal of the replacement, and says what was done.
+func revokeWithoutReplacement(s *cmdutil.Session, r wire.Replace, refusal error) error {
+	name, info := s.Arg(0), cmdutil.DescribeError(refusal)
+	revoke := wire.Revoke{Versions: r.Versions, Reason: r.Reason, CompromisedSince: r.CompromisedSince, Comment: r.Comment, Distrust: r.Distrust}
+	// The request ID of the command stays unused, so that the caller can repeat the replacement with it.
+	op, err := s.Conn.Revoke(s.Ctx, name, revoke, operation.WaitOptions(s, wire.Fenced)...)
+	switch {
+	case err != nil:
+		info.Message += fmt.Sprintf("; revoking %s without a replacement failed too: %v", name, err)
+	case op.Has(wire.Fenced):
+		info.Message = fmt.Sprintf("revoked %s, but created no new version: %s", name, info.Message)
+	default:
+		info.Message = fmt.Sprintf("began to revoke %s (chancery wait %s --for fenced), but created no new version: %s", name, op.RequestID, info.Message)
+	}
+	return &cmdutil.Error{ErrorInfo: info, Cause: refusal}
 }
 
 func printReplaced(s *cmdutil.Session, op *wire.Operation) error {
