@@ -144,8 +144,10 @@ func (c *collector) collectCopies() {
 	}
 	progress := c.s.StartProgress("waiting for the nodes' transport keys")
 	defer progress.Stop()
+	progress.SetTotal(int64(len(opened)))
 	for _, needed := range opened {
 		c.omitIf(c.collectTransfer(needed), item, needed.Key, needed.Version, needed.Node)
+		progress.Advance(1)
 	}
 }
 

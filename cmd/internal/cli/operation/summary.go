@@ -297,16 +297,23 @@ func waitingFor(op *wire.Operation, level string, remedies bool) string {
 	if op.Status == wire.PendingApproval {
 		return fmt.Sprintf("approval of proposal %s (%d of %d)", op.Proposal, op.Standing(), op.Needs)
 	}
+	awaited := levelDescriptions[level]
+	if level == wire.Activated && op.Key != "" {
+		awaited = "the new version of " + op.Key + " to start signing"
+	}
 	var blockers []string
 	for _, b := range op.WaitsFor {
 		text := strings.TrimSpace(b.Kind + " " + b.Name)
+		if b.Kind == "instance" {
+			text = "the key store of " + b.Name
+		}
 		if remedies && b.Hint != "" {
 			text += " (" + b.Hint + ")"
 		}
 		blockers = append(blockers, text)
 	}
 	if len(blockers) == 0 {
-		return levelDescriptions[level]
+		return awaited
 	}
-	return levelDescriptions[level] + ": " + strings.Join(blockers, "; ")
+	return awaited + ": " + strings.Join(blockers, "; ")
 }
