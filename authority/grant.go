@@ -47,12 +47,16 @@ func (s *Service) UngrantCompromised(ctx context.Context, req Request, r command
 }
 
 func (s *Service) ungrant(ctx context.Context, req Request, r command.PrincipalRecord, compromised []lifecycle.Source) (Result, error) {
-	return s.editPrincipal(ctx, req, r.Name, compromised, func(_ *state.View, now *command.PrincipalRecord) error {
+	result, err := s.editPrincipal(ctx, req, r.Name, compromised, func(_ *state.View, now *command.PrincipalRecord) error {
 		if !compose.Ungrant(now, &r) {
 			return Refuse(state.Invalid, "chancery principal show "+r.Name, "%s does not have all that shall be taken from it: nothing was changed", r.Name)
 		}
 		return nil
 	})
+	if err == nil {
+		result.Warnings = append(result.Warnings, suspensionWarnings(s.View(), r.Name)...)
+	}
+	return result, err
 }
 
 // editPrincipal edits the current row, and starts again if the row changes meanwhile. So it
