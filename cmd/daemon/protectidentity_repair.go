@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // Timing of watchIdentityKey.
@@ -93,7 +94,7 @@ func (d *Daemon) repairIdentityKey(ctx context.Context, ks identityKeyStore) err
 	if err != nil || !gone {
 		return err
 	}
-	if err := d.checkKeyPairsPresent(ctx, ks); err != nil {
+	if err := checkKeyPairsPresent(ctx, ks, d.node.View(), d.node.NodeID()); err != nil {
 		return fmt.Errorf("%w, and %w", errIdentityKeyGone, err)
 	}
 	converted, err := d.encryptWithKeyOf(ctx, ks)
@@ -105,9 +106,8 @@ func (d *Daemon) repairIdentityKey(ctx context.Context, ks identityKeyStore) err
 }
 
 // checkKeyPairsPresent returns errKeyPairsGone if ks lacks a key pair that no operator has given up. It
-// lists ks itself, because the node's last inventory may be older than the loss.
-func (d *Daemon) checkKeyPairsPresent(ctx context.Context, ks hsm.KeyStore) error {
-	view, self := d.node.View(), d.node.NodeID()
+// queries ks itself, because the node's last inventory may be older than the loss.
+func checkKeyPairsPresent(ctx context.Context, ks hsm.KeyStore, view *state.View, self lifecycle.NodeID) error {
 	objects, err := ks.Inventory(ctx)
 	if err != nil {
 		return fmt.Errorf("its key pairs cannot be listed: %w", err)
@@ -118,15 +118,29 @@ func (d *Daemon) checkKeyPairsPresent(ctx context.Context, ks hsm.KeyStore) erro
 	}
 	for key, versions := range authority.LostInstances(view, self, true) {
 		for _, version := range versions {
-			instance := view.Instance(key, version, self)
-			found := present[instance.CKAID]
-			if view.Version(key, version).Provenance() == lifecycle.Adopted { // it has another program's CKA_ID
-				found = instance.StoreCondition() != lifecycle.Lost
-			}
-			if !found {
+			if v := view.Version(key, version); v.Provenance() == lifecycle.Adopted { // it has another program's CKA_ID
+				if err := checkAdoptedPresent(ctx, ks, view, v); err != nil {
+					return err
+				}
+			} else if !present[view.Instance(key, version, self).CKAID] {
 				return errKeyPairsGone
 			}
 		}
+	}
+	return nil
+}
+
+func checkAdoptedPresent(ctx context.Context, ks hsm.KeyStore, view *state.View, v *lifecycle.Version) error {
+	custodian, ok := ks.(hsm.Custodian)
+	if !ok {
+		return errKeyPairsGone
+	}
+	_, err := custodian.Locate(ctx, hsm.Ref{Locator: hsm.Locator(v.Object()), SPKI: v.Shared.SPKI, Alg: view.Key(v.Key).ForVersion(v.Number).Alg})
+	switch {
+	case errors.Is(err, hsm.ErrNotFound), errors.Is(err, hsm.ErrMismatch):
+		return errKeyPairsGone
+	case err != nil:
+		return fmt.Errorf("the adopted key %s cannot be located: %w", v.Key, err)
 	}
 	return nil
 }
