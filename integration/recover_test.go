@@ -198,7 +198,7 @@ func TestRecoverAfterPowerCut(t *testing.T) {
 // is there is damaged. What that one withdrew counts, and it does not count as a voter.
 func TestRecoverWithDamagedLog(t *testing.T) {
 	t.Parallel()
-	c := startPlaintext(t, 3)
+	c := startCluster(t, 3)
 	for _, key := range []string{"ci", "leaked", "stolen"} {
 		c.createKey(key, "")
 	}

@@ -166,7 +166,7 @@ func TestRestore(t *testing.T) {
 // make key pairs of their own. One old disk can still be read, and knows of a revocation.
 func TestRestoreWithoutKeyStores(t *testing.T) {
 	t.Parallel()
-	c := startPlaintext(t, 3)
+	c := startCluster(t, 3)
 	c.createKey("ci", "")
 	c.createKey("leaked", "")
 	env := []string{"CHANCERY_ADDRS=" + c.nodes[0].api, "CHANCERY_CA=" + c.path("ca.pem"), "CHANCERY_CERT=" + c.path("admin", "admin.crt"), "CHANCERY_CERT_KEY=" + c.path("admin", "admin.key")}

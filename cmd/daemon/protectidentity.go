@@ -182,8 +182,14 @@ func (d *Daemon) openKeyStoreAndIdentity(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := p.loadIdentity(); err != nil || !protected {
+	if err := p.loadIdentity(); err != nil {
 		return err
+	}
+	if err := p.writeOwnerProof(); err != nil { // the next start tries again
+		d.log.Warn("a recovery could not authenticate the revocations in this data directory", "err", err)
+	}
+	if !protected {
+		return nil
 	}
 	switch converted, err := p.store.ConvertSecrets(); {
 	case err != nil:

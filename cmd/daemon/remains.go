@@ -11,6 +11,8 @@ import (
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsig"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/store"
 )
@@ -44,6 +46,55 @@ func addRemains(s *cluster.Survivor, dir string, e *backup.Evidence) (lines []st
 	return lines, nil
 }
 
+// ownerProofFile is in the identity directory, and has the node's signature over ownerStatement. Like a
+// plaintext identity key, it shows that the data directory is that node's, so it never leaves the disk.
+// Unlike that key, it lets no one pose as the node.
+const (
+	ownerProofFile      = "owner.proof"
+	ownerProofNamespace = "chancery-data-dir"
+)
+
+func ownerStatement(clusterID string) []byte {
+	return fmt.Appendf(nil, "chancery-data-dir/1\ncluster: %s\n", clusterID)
+}
+
+// writeOwnerProof writes ownerProofFile, unless it is already valid.
+func (p *nodeFiles) writeOwnerProof() error {
+	if id, err := readOwnerProof(p.dir.Identity(), p.member.ClusterID); err == nil && id == p.key.NodeID() {
+		return nil
+	}
+	proof, err := sshsign.SignWith(p.key.Signer(), ownerProofNamespace, ownerStatement(p.member.ClusterID))
+	if err != nil {
+		return err
+	}
+	return writeOwn(p.path(ownerProofFile), proof)
+}
+
+func readOwnerProof(identityDir, clusterID string) (lifecycle.NodeID, error) {
+	proof, err := readText(filepath.Join(identityDir, ownerProofFile), maxConfigBytes)
+	if err != nil {
+		return "", err
+	}
+	key, err := sshsig.Signer(ownerProofNamespace, ownerStatement(clusterID), []byte(proof))
+	if err != nil {
+		return "", err
+	}
+	return lifecycle.NodeID(key.SPKIHash()), nil
+}
+
+// dataDirOwner returns the node that an identity directory provably belongs to. The node's certificate is
+// public, and so proves nothing.
+func dataDirOwner(identityDir, clusterID string) (lifecycle.NodeID, error) {
+	if id, err := readOwnerProof(identityDir, clusterID); err == nil {
+		return id, nil
+	}
+	key, err := identity.NewStore(identityDir).LoadKey()
+	if err != nil {
+		return "", err
+	}
+	return key.NodeID(), nil
+}
+
 func addRemainsOf(s *cluster.Survivor, dir string, e *backup.Evidence) (string, error) {
 	var m membership
 	if b, err := os.ReadFile(filepath.Join(dir, "identity", membershipFile)); err == nil {
@@ -51,11 +102,10 @@ func addRemainsOf(s *cluster.Survivor, dir string, e *backup.Evidence) (string, 
 			return "", fmt.Errorf("it is of cluster %s (%s)", m.ClusterID, m.ClusterName)
 		}
 	}
-	// Whoever has the key of a node can sign what it withdraws, so the directory proves as much.
-	var id lifecycle.NodeID
 	name := "a node that has lost its identity"
-	if key, err := identity.NewStore(filepath.Join(dir, "identity")).LoadKey(); err == nil {
-		id, name = key.NodeID(), "a node that joined later"
+	id, err := dataDirOwner(filepath.Join(dir, "identity"), s.View.Cluster().ID)
+	if err == nil {
+		name = "a node that joined later"
 		if n := s.View.Node(id); n != nil {
 			name = n.Name
 		}
@@ -65,7 +115,7 @@ func addRemainsOf(s *cluster.Survivor, dir string, e *backup.Evidence) (string, 
 	// The state file may have withdrawals whose log entries are damaged. If it cannot be opened, only
 	// the Raft log is read.
 	opened := false
-	err := store.Inspect(filepath.Join(dir, "state"), func(v *state.View) error {
+	err = store.Inspect(filepath.Join(dir, "state"), func(v *state.View) error {
 		if opened = v.Cluster() != nil; !opened {
 			return nil
 		}
