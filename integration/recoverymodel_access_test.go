@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"filippo.io/age"
 	"golang.org/x/crypto/acme"
 
 	"github.com/chancery-project/chancery/authority/idp/idptest"
@@ -175,6 +176,32 @@ func approverSubject(m *recoveryModel, s *trustSubject) {
 	}}}
 	s.checkLive = func(*node) error {
 		return expectTrusted("may approve", slices.Contains(m.approvers(), s.name), s.withdrawn())
+	}
+}
+
+func backupKeySubject(m *recoveryModel, s *trustSubject) {
+	identity, err := age.GenerateX25519Identity()
+	m.noError(err)
+	recipient := identity.Recipient().String()
+	recipients := func() []string {
+		cluster, err := m.admin.Cluster(ctx(m.t), client.Consistency(wire.Linearizable))
+		m.noError(err)
+		return cluster.Settings.Backup.Recipients
+	}
+	set := func(list []string) {
+		value, err := json.Marshal(map[string][]string{"recipients": list})
+		m.noError(err)
+		m.cli("cluster", "set", "backup="+string(value), "--wait", "committed", bypassApproval)
+	}
+	set(append(recipients(), recipient))
+	s.steps = []trustStep{{review: planItem{kind: lifecycle.OfflineKeysRemoved}, do: func() {
+		list := recipients()
+		if i := slices.Index(list, recipient); i >= 0 {
+			set(slices.Delete(list, i, i+1))
+		}
+	}}}
+	s.checkLive = func(*node) error {
+		return expectTrusted("decrypts backups", slices.Contains(recipients(), recipient), s.withdrawn())
 	}
 }
 

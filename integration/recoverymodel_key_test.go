@@ -30,7 +30,7 @@ var trustSubjects = []func(*recoveryModel, *trustSubject){
 	importedCRLSubject, parentCRLSubject, issuerTermsSubject, narrowedProfileSubject, droppedProfileSubject,
 	principalSubject, roleSubject, tokenSubject, stolenTokenSubject, removedProviderSubject, providerKeySubject,
 	enrollmentSubject, testIdentitySubject, proposalSubject, approverSubject,
-	acmeKeySubject, acmeAuthorizationSubject, acmeSecretSubject,
+	acmeKeySubject, acmeAuthorizationSubject, acmeSecretSubject, backupKeySubject,
 }
 
 // modelKey is the expected state of a signing key.

@@ -48,6 +48,7 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	if err != nil || len(proven)+len(unproven) == 0 {
 		return Plan{}, err
 	}
+	proven, unproven = p.reportNewer(proven), p.reportNewer(unproven)
 	p.noteLost(proven, unproven)
 	if p.Withdrawn, err = p.reapply(proven); err != nil {
 		return Plan{}, err
@@ -114,6 +115,19 @@ func (p *planner) do(body command.Body) (state.Outcome, error) {
 	o, err := p.trial.Do(&command.Command{Header: p.head, Body: body})
 	p.Commands = append(p.Commands, body)
 	return o, errors.Join(err, o.Err())
+}
+
+// reportNewer reports the records that the state's format cannot hold, and returns the others.
+func (p *planner) reportNewer(list []Withdrawal) (others []Withdrawal) {
+	format := p.trial.View().Cluster().Format
+	for _, w := range list {
+		if command.WithdrawalFormat(w.Record) > format {
+			p.report(w, "this state is from before an upgrade, and cannot reapply the change: repeat it")
+		} else {
+			others = append(others, w)
+		}
+	}
+	return others
 }
 
 // noteLost lists what the state does not have but must remember. The key pairs of a lost version

@@ -207,6 +207,11 @@ func nextCommand(w *lifecycle.Withdrawal) string {
 		return "proposal show " + name
 	case lifecycle.ApprovalsChanged:
 		return "cluster show"
+	case lifecycle.OfflineKeysRemoved:
+		if name == lifecycle.OfflineKeysOfKit {
+			return "cluster set-kit --kit kit.pub (the public file of the newest kit)"
+		}
+		return "cluster set backup=JSON (with the current recipients)"
 	case lifecycle.ACMESecretRevoked:
 		return "acme rotate-secret --at-once"
 	case lifecycle.NodeQuarantined, lifecycle.NodeRemoved, lifecycle.NodeSealed:

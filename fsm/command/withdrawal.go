@@ -45,6 +45,9 @@ func (c *ReapplyWithdrawals) format() (need uint64) {
 
 // WithdrawalFormat returns the lowest format in which ReapplyWithdrawals may contain w.
 func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
+	if w.Kind == lifecycle.OfflineKeysRemoved || len(w.OfflineKeys) > 0 {
+		return Format10
+	}
 	if w.Kind == lifecycle.TestIdentityEnded {
 		return Format9
 	}
@@ -89,6 +92,7 @@ func CheckWithdrawal(w *lifecycle.Withdrawal) error {
 		text("name", w.Name, false), text("comment", w.Comment, false),
 		count("authorizations", len(w.Deactivated), lifecycle.MaxAuthorizations),
 		size("the CRL", len(w.CRL), 0, MaxParentCRLBytes), w.Source.Check(lifecycle.Source(w.Name)),
+		count("offline keys", len(w.OfflineKeys), MaxListItems),
 		count("public keys", len(w.PublicKeys), MaxListItems), size("withdrawal", len(Marshal(w)), 1, maxWithdrawalBytes))
 	if w.Node != "" {
 		err = cmp.Or(err, lifecycle.CheckNodeID(w.Node))

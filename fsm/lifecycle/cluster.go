@@ -133,6 +133,8 @@ type Cluster struct {
 	Kit *Kit `cbor:"33,keyasint,omitempty"` // nil = unknown; from Format 7 on
 	// FormerKitEscrow has the EscrowKeySHA256 of each kit that Kit has replaced. From Format 7 on.
 	FormerKitEscrow []string `cbor:"34,keyasint,omitempty"`
+	// FormerKitKeys has the RecoveryKeySHA256 and BackupRecipient of each replaced kit. From Format 10 on.
+	FormerKitKeys []string `cbor:"35,keyasint,omitempty" json:",omitempty"`
 
 	// Format8At is when the format was raised to 8. It is 0 before that, and if the cluster began with it.
 	Format8At Instant `cbor:"40,keyasint,omitempty" json:",omitempty"`

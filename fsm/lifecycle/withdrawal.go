@@ -51,6 +51,9 @@ const (
 	ApprovalsChanged  WithdrawalKind = "approvals-changed" // or signed_changes became required
 	AlgorithmChanged  WithdrawalKind = "algorithm-changed" // from format 6 on
 
+	// OfflineKeys. Name is OfflineKeysOfKit or OfflineKeysOfBackup. From format 10 on.
+	OfflineKeysRemoved WithdrawalKind = "offline-keys-removed"
+
 	// Node. Name is the node's name, or the ID of the seal.
 	NodeDrained     WithdrawalKind = "node-drained"
 	NodeQuarantined WithdrawalKind = "node-quarantined" // or no longer a signer
@@ -58,6 +61,12 @@ const (
 	NodeRemoved     WithdrawalKind = "node-removed" // from format 6 on also Reason, a compromise or CessationOfOperation
 	NodeSealed      WithdrawalKind = "node-sealed"
 	NodeUnsealed    WithdrawalKind = "node-unsealed"
+)
+
+// The subjects of OfflineKeysRemoved.
+const (
+	OfflineKeysOfKit    = "kit"    // the kit was replaced
+	OfflineKeysOfBackup = "backup" // only the setting backup changed
 )
 
 // WithdrawalKinds lists every kind.
@@ -68,7 +77,7 @@ var WithdrawalKinds = []WithdrawalKind{
 	PrincipalRevoked, TokenRevoked, AccountRekeyed, AuthorizationDeactivated, EnrollmentClosed, TestIdentityEnded,
 	ProviderRemoved, ProposalCanceled, ACMESecretRevoked, SourceRevoked,
 	PrincipalNarrowed, ProviderNarrowed, ProfileNarrowed, ProfileDropped, PolicyNarrowed,
-	IssuerNarrowed, ApprovalsChanged, AlgorithmChanged,
+	IssuerNarrowed, ApprovalsChanged, AlgorithmChanged, OfflineKeysRemoved,
 	NodeDrained, NodeQuarantined, NodeReadmitted, NodeRemoved, NodeSealed, NodeUnsealed,
 }
 
@@ -137,6 +146,10 @@ type Withdrawal struct {
 
 	// Source describes the credential for SourceRevoked. From Format 8 on.
 	Source *SourceDetail `cbor:"24,keyasint,omitempty" json:"source,omitempty"`
+
+	// OfflineKeys has backup recipients, and the hashes of a kit's escrow and recovery keys, for
+	// OfflineKeysRemoved. From Format 10 on.
+	OfflineKeys []string `cbor:"25,keyasint,omitempty" json:"offline_keys,omitempty"`
 }
 
 // WithdrawnKey identifies one public key of a version.

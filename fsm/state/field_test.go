@@ -206,7 +206,7 @@ var fieldTable = []struct {
 	{lifecycle.LostVersion{}, onlyNarrows, "Key Version"},
 	{command.LostCRL{}, falseRecord, "KID Number Imported"},
 	{command.ReapplyWithdrawals{}, onlyNarrows, "Records"},
-	{lifecycle.Withdrawal{}, onlyNarrows, "Kind At Key Version Node Name Certificate PublicKeys CreatedAt Reason RevokedAt InvalidityAt Distrust Remaining Partial Deactivated CRL Source"},
+	{lifecycle.Withdrawal{}, onlyNarrows, "Kind At Key Version Node Name Certificate PublicKeys CreatedAt Reason RevokedAt InvalidityAt Distrust Remaining Partial Deactivated CRL Source OfflineKeys"},
 	{lifecycle.SourceDetail{}, onlyNarrows, "KeyHashes Issuer Rule"},
 	{lifecycle.Withdrawal{}, falseRecord, "Epoch Index Entry By Comment CRLNumber"},
 	{lifecycle.WithdrawnCertificate{}, onlyNarrows, "ID NotAfter KeyHash Requester Scope SSHKey SSHKeyID Person"},

@@ -104,6 +104,9 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 	if r := x.Cluster().Recovery; r != nil && (r.Held || x.head.At <= r.Began.At) {
 		signer := sha256.Sum256(r.SPKI)
 		keep.Certs = slices.Concat(keep.Certs, []string{hex.EncodeToString(signer[:])})
+		if p.Name == r.Began.By && x.Cluster().Format >= command.Format10 { // the other admins' keys may be lost
+			keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Admin, p.Grants))
+		}
 	}
 	if x.lastAdmin(p.Name) || x.lastSigningAdmin(p) || lastLogin || len(lifecycle.Intersect(p.Certs, keep.Certs)) > 0 {
 		keep.SSOOnly = false

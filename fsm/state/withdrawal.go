@@ -152,6 +152,8 @@ func EventFor(kind lifecycle.WithdrawalKind) string {
 		return EventKeyWithdrawn
 	case lifecycle.AlgorithmChanged:
 		return EventKeyPolicyChanged
+	case lifecycle.OfflineKeysRemoved:
+		return EventClusterSettingsChanged
 	case lifecycle.NodeDrained:
 		return EventNodeQuarantined
 	}

@@ -39,6 +39,7 @@ func (x *tx) detectWithdrawals() []lifecycle.Withdrawal {
 			onUpdate(w, d.node)
 		case TableCluster:
 			onUpdate(w, d.cluster)
+			onUpdate(w, d.offlineKeys)
 		case TableIDPs:
 			d.provider(hotChange[lifecycle.IDP](w))
 		case TableProfiles:

@@ -243,7 +243,7 @@ func (c *call) showCluster() (any, error) {
 	c.w.Header()["Etag"] = []string{wire.ETag(row.Rev)}
 	out := wire.Cluster{ID: row.ID, Name: row.Name, Epoch: row.Epoch, Format: row.Format, Revision: row.Rev, Settings: row.Settings,
 		CABundle: caBundle(c.snap.View, c.now()), Created: origin(row.Created), Position: transport.Position(c.snap.Position()),
-		JoinPending: c.snap.HasUsableJoinToken(), Kit: row.Kit, SharedByDefault: c.Service.SharedByDefault(c.snap.View)}
+		JoinPending: c.snap.HasUsableJoinToken(), Kit: row.Kit, FormerKitKeys: row.FormerKitKeys, SharedByDefault: c.Service.SharedByDefault(c.snap.View)}
 	if !c.seesWebhookURLs() {
 		out.Settings = redactSettings(out.Settings)
 	}

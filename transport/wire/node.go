@@ -129,6 +129,9 @@ type Cluster struct {
 
 	Kit *lifecycle.Kit `json:"kit,omitempty"` // nil = no offline kit has been recorded
 
+	// FormerKitKeys has the backup recipient and the hash of the recovery key of each replaced kit.
+	FormerKitKeys []string `json:"former_kit_keys,omitempty"`
+
 	// SharedByDefault lists the algorithms with which a new key that verifiers pin is shared by default.
 	SharedByDefault []lifecycle.Algorithm `json:"shared_by_default,omitempty"`
 }

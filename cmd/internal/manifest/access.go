@@ -116,6 +116,7 @@ func (p *planner) planPrincipals() {
 		want := e.over(have)
 		want.Kind = cmp.Or(want.Kind, have.Kind, compose.PrincipalKind(&command.PrincipalRecord{SSHKeys: want.SSHKeys}))
 		p.checkCompromised(e.at, have, e.spec)
+		p.checkFormerKit(e.at.with("certs"), have.Certs, want.Certs, "this principal")
 		want.SSHKeys = preferStored(have.SSHKeys, want.SSHKeys, sshKeyID)
 		want.JWTs = preferStoredRules(have.JWTs, want.JWTs)
 		p.setPrincipal(name, want)

@@ -125,6 +125,8 @@ func TestPlan(t *testing.T) {
 		provider.CA = "a private CA"
 		s.idps["ci"] = provider
 	}
+	oldRecoveryKey := strings.Repeat("ef", 32)
+	replacedKit := func(s *State) { s.formerKitKeys = []string{"age1old", oldRecoveryKey} }
 	const pinnedIss = "keys.pinned = { purpose = 'token', policy.issuer = 'me', " + owned + " }"
 	withRules := fmt.Sprintf(rules, "dana")
 	const keyRule = `policy.approvals = [{ verb = "key.resume", needs = 1, approvers = ["dana"] }]`
@@ -170,6 +172,10 @@ func TestPlan(t *testing.T) {
 			want: "create issuers.c; update issuers.c policy.allowed_callers; update settings approvals; update issuers.c policy.approvals"},
 		{name: "omitted backup fields", existing: backup, file: "settings.backup.recipients = ['age1a']"},
 		{name: "omitted backup recipients", existing: backup, file: "settings.backup.keep = 'default'", want: "update settings backup"},
+		{name: "a replaced kit's recipient", existing: backup, edit: replacedKit, file: "settings.backup.recipients = ['age1old']", err: "age1old belongs to a kit that was replaced"},
+		{name: "a replaced kit's admin", edit: replacedKit, file: "principals.recovery = { roles = ['admin'], certs = ['" + oldRecoveryKey + "'] }", err: "belongs to a kit that was replaced"},
+		{name: "a replaced kit that an admin kept", existing: "settings.backup.recipients = ['age1old']", edit: replacedKit,
+			file: "settings.backup.recipients = ['age1old', 'age1a']", want: "update settings backup"},
 		{name: "no backups", existing: backup, file: "settings.backup = {}", want: "update settings backup"},
 		{name: "replace an approver", existing: withRules, file: fmt.Sprintf(rules, "erin") + "principals.dana.roles = []\nprincipals.erin = { roles = ['approver'], ssh_keys = ['" + sshKey(3) + "'] }",
 			want: "create principals.erin; update settings approvals; update principals.dana roles"},

@@ -33,6 +33,13 @@ func (p *planner) planSettings() {
 	if len(diff(have, &want)) == 0 || !p.check(e.at, (&command.SetSettings{Settings: want}).Check()) {
 		return
 	}
+	if want.Backup != nil {
+		var current []string
+		if have.Backup != nil {
+			current = have.Backup.Recipients
+		}
+		p.checkFormerKit(e.at.with("backup"), current, want.Backup.Recipients, "the setting backup")
+	}
 	p.settings = want
 	general := want
 	general.Approvals, general.BreakGlass = have.Approvals, have.BreakGlass
@@ -42,6 +49,16 @@ func (p *planner) planSettings() {
 	p.rules = settingsChange(general, want)
 	p.rules.follows(p.general)
 	p.require(cmp.Or(p.general, p.rules), permission.ClusterEdit, "")
+}
+
+// checkFormerKit rejects a key in want that would give a replaced kit its access back. The file from an
+// earlier release's cluster bootstrap contains the keys of the first kit.
+func (p *planner) checkFormerKit(at path, have, want []string, toDelete string) {
+	for _, key := range lifecycle.Intersect(want, p.state.formerKitKeys) {
+		if !slices.Contains(have, key) {
+			p.addf(at, "%s belongs to a kit that was replaced: delete %s from the file, because chancery cluster set-kit manages the kit's keys", key, toDelete)
+		}
+	}
 }
 
 // matchRedactedURLs compares a webhook URL that the caller cannot read by its scheme and host.

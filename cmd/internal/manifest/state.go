@@ -42,6 +42,7 @@ type State struct {
 	compromised []lifecycle.Source // the SSH keys and client certificates that cannot be registered again
 
 	format          uint64
+	formerKitKeys   []string              // as in wire.Cluster
 	escrowKey       []byte                // of the kit; nil = none
 	sharedByDefault []lifecycle.Algorithm // see wire.Cluster
 
@@ -92,6 +93,7 @@ func ReadState(ctx context.Context, c *client.Client, wanted func(name string) b
 		s.escrowKey = cluster.Kit.EscrowKey
 	}
 	s.kit = cluster.Kit
+	s.formerKitKeys = cluster.FormerKitKeys
 	s.HasChangeSets = len(cluster.Settings.Approvals) > 0 && cluster.Format >= command.Format10
 	for _, read := range []func(context.Context, *client.Client) error{s.readConsumers, s.readAccess, s.readPKI, s.readProposals} {
 		if err := read(ctx, c); err != nil {
