@@ -18,6 +18,10 @@ func TestApprovedSecrets(t *testing.T) {
 	liveStories(t, "testdata/approvedsecrets", "--nodes", "1")
 }
 
+func TestApprovedKit(t *testing.T) {
+	liveStories(t, "testdata/approvedkit", "--nodes", "1")
+}
+
 func TestChangeSet(t *testing.T) {
 	liveStories(t, "testdata/changeset", "--nodes", "1")
 }

@@ -56,15 +56,25 @@ func (x *tx) kitCustodyRule(c *command.SetSettings) *lifecycle.ApprovalRule {
 // It counts while it is the caller. One from before Format10 always counts, because a revocation that
 // relied on it must still succeed.
 func (x *tx) offlineAdmin() string {
+	name := x.kitAdmin()
+	if name == "" {
+		return ""
+	}
+	if p := x.principal(name); p == nil || p.Created.At < x.Cluster().Format10At {
+		return ""
+	}
+	return name
+}
+
+// kitAdmin is offlineAdmin for the checks of tokens' keys. Those are new in Format10, so they also
+// ignore a recovery admin from before it.
+func (x *tx) kitAdmin() string {
 	cluster := x.Cluster()
 	if cluster.Format < command.Format10 || cluster.Kit == nil {
 		return ""
 	}
 	holder := get[NameRow](x.hot, TableCerts, cluster.Kit.RecoveryKeySHA256)
 	if holder == nil || holder.Name == x.head.Actor {
-		return ""
-	}
-	if p := x.principal(holder.Name); p == nil || p.Created.At < cluster.Format10At {
 		return ""
 	}
 	return holder.Name

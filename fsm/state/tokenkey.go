@@ -105,7 +105,7 @@ func (x *tx) endTokenKeys(principal string) {
 // certificate. The keys of tokens do not count, because they expire.
 func (v *View) HasPermanentSigningAdmin() bool {
 	x := v.tx()
-	return x.hasSigningAdmin(x.offlineAdmin())
+	return x.hasSigningAdmin(x.kitAdmin())
 }
 
 // checkAdminTokenKeyRemains rejects an entry that takes away the best token key of the admins, if they
@@ -118,7 +118,7 @@ func (x *tx) checkAdminTokenKeyRemains(before rows, body command.Body) Outcome {
 		return Outcome{}
 	}
 	after := rows{x.freeze()}
-	if after.adminTokenKeysEnd(x.now()) >= before.adminTokenKeysEnd(x.now()) || x.hasSigningAdmin(x.offlineAdmin()) {
+	if after.adminTokenKeysEnd(x.now()) >= before.adminTokenKeysEnd(x.now()) || x.hasSigningAdmin(x.kitAdmin()) {
 		return Outcome{}
 	}
 	return refuse(IllegalTransition, "", "this is the last admin of all keys who can sign changes, and the change could lock it out: "+

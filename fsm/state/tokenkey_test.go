@@ -167,3 +167,23 @@ func TestAdminWithOnlyATokenRequiresSignatures(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlierRecoveryAdminDoesNotReplaceTheLastTokenKey(t *testing.T) {
+	f := newFixtureWithFormat(t, command.Format9)
+	kit := hashesOnly(kitNamed("first"))
+	f.ok(f.recording(kit))
+	f.ok(&command.AddPrincipal{Principal: command.RecoveryAdmin(kit)})
+	f.pass(lifecycle.Second)
+	f.ok(&command.RaiseFormat{Format: command.Format10})
+	f.ok(withRole("deploy", lifecycle.Admin))
+	f.ok(f.keyedToken("deploy", "token-one", 20*lifecycle.Day))
+	f.ok(&command.RevokePrincipal{Name: ledgertest.Admin})
+	if f.l.View().HasPermanentSigningAdmin() {
+		t.Error("the kit's admin counts as an admin who can sign changes")
+	}
+	require := f.settings(func(s *lifecycle.Settings) { s.SignedChanges = lifecycle.SignaturesRequired })
+	if o := f.propose(f.withToken("deploy", "token-one", "token-one", require)); !o.OK() {
+		t.Fatal(o.Err())
+	}
+	f.refused(state.IllegalTransition, "deploy", &command.RevokeToken{ID: "token-one"})
+}
