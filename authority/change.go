@@ -268,6 +268,9 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		}
 		cmd := &command.Command{Body: body, Header: s.headerOf(req, at, reads)}
 		if o, fence = state.Preview(v, cmd); o.Code == state.ApprovalRequired || o.Code == state.NotEnoughApprovers && req.BreakGlass != "" {
+			if err := req.checkSeesProposal(body); err != nil {
+				return Result{}, err
+			}
 			if waits = o.Detail; req.BreakGlass != "" {
 				waits = ""
 			}

@@ -57,6 +57,22 @@ func validJoinProof(t *lifecycle.JoinToken, clusterID string, n command.NodeReco
 	return len(t.MACKey) == sha256.Size && hmac.Equal(joinMAC(t.MACKey, joinMessage(clusterID, n)), proof[:sha256.Size])
 }
 
+// proposedJoinToken returns the open proposal that would create a join token, or nil. It checks the
+// proof, because the caller is not authenticated otherwise.
+func proposedJoinToken(v *state.View, tokenID string, n command.NodeRecord, proof []byte) *lifecycle.Proposal {
+	for _, p := range v.Proposals() {
+		if command.Kind(p.PlanKind) != command.KindAddJoinToken {
+			continue
+		}
+		body, _ := PlanOf(p) // Apply has opened it
+		plan, ok := body.(*command.AddJoinToken)
+		if ok && plan.ID == tokenID && validJoinProof(&lifecycle.JoinToken{ID: plan.ID, PublicKey: plan.PublicKey}, v.Cluster().ID, n, proof) {
+			return p
+		}
+	}
+	return nil
+}
+
 // joinSignatures returns the Header.Signatures of JoinNode for a valid proof.
 func joinSignatures(t *lifecycle.JoinToken, proof []byte) [][]byte {
 	if len(t.PublicKey) == 0 {

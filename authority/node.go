@@ -74,6 +74,9 @@ func (s *Service) Join(ctx context.Context, tokenID string, record command.NodeR
 		return state.Outcome{}, err
 	}
 	if !ok {
+		if p := proposedJoinToken(v, tokenID, record, proof); p != nil {
+			return state.Outcome{}, fmt.Errorf("%w: the join token is waiting for proposal %s: join again after its approval; to check, run `chancery proposal show %[2]s`", ErrUnauthenticated, p.ID)
+		}
 		return state.Outcome{}, fmt.Errorf("%w: the join token is unknown, or its proof is wrong: make a new one with `chancery node token`", ErrUnauthenticated)
 	}
 	if n := v.Node(record.ID); n != nil && n.Status != lifecycle.Removed && t.UsedBy == record.ID && n.Incarnation == record.Incarnation && s.Now() <= t.ExpiresAt {

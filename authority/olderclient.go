@@ -39,6 +39,17 @@ func (r Request) checkMayReplace(what string, stored any) error {
 	return nil
 }
 
+// checkSeesProposal refuses to propose a token for a client that would report it as created. The
+// responses for tokens have no field for a proposal before format 10.
+func (r Request) checkSeesProposal(body command.Body) error {
+	isToken := body.Kind() == command.KindAddToken || body.Kind() == command.KindAddJoinToken
+	if isToken && r.ClientFormat != 0 && r.ClientFormat < command.Format10 {
+		return Refuse(state.Invalid, "upgrade the CLI or SDK, and request the token again",
+			"the token needs approval, which this client is too old to request, so nothing was created")
+	}
+	return nil
+}
+
 // hasField reports whether the field at path is set in v or, if v is a list, in one of its items.
 func hasField(v reflect.Value, path string) bool {
 	switch {
