@@ -121,6 +121,9 @@ func planSharing(v *state.View, spec *SharingSpec, alg lifecycle.Algorithm, bits
 		}
 		c.EscrowKey = spec.EscrowKey
 	case spec.NoEscrow, external:
+	case v.Cluster().EscrowKey() == nil && v.Cluster().Kit != nil:
+		return nil, Refuse(state.Invalid, "finish the upgrade, as chancery status describes; or add --escrow FILE with an RSA public key, or --no-escrow",
+			"the cluster does not have its kit's escrow key yet, so a shared key requires a decision about escrow: without it, no other node can ever receive the key")
 	case v.Cluster().EscrowKey() == nil:
 		return nil, Refuse(state.Invalid, "give the cluster a kit, as chancery status describes; or add --escrow FILE with an RSA public key, or --no-escrow",
 			"the cluster has no kit, so a shared key requires a decision about escrow: without it, no other node can ever receive the key")
