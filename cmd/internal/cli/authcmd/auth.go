@@ -116,20 +116,26 @@ func runAuthCanI(s *cmdutil.Session) error {
 func newCmdAuthRenew() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "renew",
-		Summary: "renew your client certificate",
+		Summary: "renew your client certificate or API token",
 		Description: `
 			The command replaces the certificate file and keeps the private key. You can renew a
-			certificate for up to 30 days after it expires.`,
+			certificate for up to 30 days after it expires.
+
+			If you are an admin with an API token, it replaces the token in its file with a new one that
+			has the same lifetime and a signing key. The former token stays valid.`,
 		Examples: []string{"chancery auth renew"},
-		Sentence: "Renewed the client certificate of {name}",
+		Sentence: "Renewed the credential of {name}",
 		Run:      renewCredential,
 	}
 }
 
 // renewCredential replaces the certificate file and keeps the key.
 func renewCredential(s *cmdutil.Session) error {
+	if s.Profile.Cert == "" && s.Profile.TokenFile != "" {
+		return renewToken(s)
+	}
 	if s.Profile.Cert == "" {
-		return cmdutil.Usagef("no client certificate is configured: specify --cert and --cert-key, or a context that has them")
+		return cmdutil.Usagef("no credential is configured: specify --cert and --cert-key, --token-file, or a context that has them")
 	}
 	format, err := s.OutputFormat(s.Profile.Cert, fileformat.PEM, fileformat.DER)
 	if err != nil {

@@ -24,17 +24,24 @@ func newTokenKeyFile(s *cmdutil.Session, token *cmdutil.SecretFile) tokenKeyFile
 		return ""
 	}
 	name := s.String("out") + config.TokenKeySuffix
-	info, err := os.Lstat(name)
-	if errors.Is(err, fs.ErrNotExist) {
+	if mayHoldTokenKey(s, name) {
 		return tokenKeyFile(name)
-	}
-	if err == nil && info.Mode().IsRegular() {
-		if b, err := s.ReadFile(name, userinput.MaxKeyFile); err == nil && config.TokenKey(b).Public() != "" {
-			return tokenKeyFile(name)
-		}
 	}
 	s.Notef("warning: %s is in use, so the token gets no signing key; if it must make changes, choose another --out", name)
 	return ""
+}
+
+// mayHoldTokenKey reports whether a file is absent, or contains the signing key of a token.
+func mayHoldTokenKey(s *cmdutil.Session, name string) bool {
+	info, err := os.Lstat(name)
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	if !info.Mode().IsRegular() {
+		return false
+	}
+	b, err := s.ReadFile(name, userinput.MaxKeyFile)
+	return err == nil && config.TokenKey(b).Public() != ""
 }
 
 // options returns the options for the request that creates the token.
