@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/hook"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // Limits of the hook.
@@ -116,10 +117,16 @@ func (s *Service) upload(ctx context.Context, files []string) error {
 		return err
 	}
 	isSnapshot := func(path string) bool { return strings.HasPrefix(filepath.Base(path), statePrefix) }
-	if s.Uploaded() || !slices.ContainsFunc(files, isSnapshot) {
+	if !slices.ContainsFunc(files, isSnapshot) {
 		return nil
 	}
-	if err := s.memory.change(func(m *memory) { m.UploadedBy = s.hookID() }); err != nil {
+	err := s.memory.change(func(m *memory) {
+		m.UploadedBy = s.hookID()
+		if slices.Contains(files, filepath.Join(s.Dir, m.File)) {
+			m.UploadedAsOf = m.AsOf
+		}
+	})
+	if err != nil {
 		s.Log.Warn("cannot record that the hook has succeeded", "err", err)
 	}
 	return nil
@@ -134,6 +141,15 @@ func (s *Service) hookID() string {
 // Uploaded reports whether the configured hook has succeeded for a snapshot.
 func (s *Service) Uploaded() bool {
 	return len(s.Hook) > 0 && s.memory.get().UploadedBy == s.hookID()
+}
+
+// StoredAsOf returns the cluster's clock in the newest snapshot, or 0 if there is none. With a hook, a
+// snapshot counts only once it is uploaded.
+func (s *Service) StoredAsOf() lifecycle.Instant {
+	if len(s.Hook) > 0 {
+		return s.memory.get().UploadedAsOf
+	}
+	return s.memory.get().AsOf
 }
 
 // present returns each file once, the newest last, without those that were removed meanwhile.

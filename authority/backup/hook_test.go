@@ -114,3 +114,21 @@ func TestUploadedNeedsSnapshotAndThisHook(t *testing.T) {
 		t.Error("another hook inherits the success")
 	}
 }
+
+func TestStoredAsOfWaitsForTheHook(t *testing.T) {
+	n := newNode(t)
+	first := n.now().File
+	if got, want := n.StoredAsOf(), n.ledger.View().Clock(); got != want {
+		t.Errorf("without a hook: got %s, want %s", got, want)
+	}
+	n.Hook = []string{"/bin/true"}
+	n.ledger.Clock().Advance(time.Minute)
+	n.createSharedKey(t, "k")
+	second := n.now().File
+	if err := n.upload(t.Context(), []string{first}); err != nil || n.StoredAsOf() != 0 {
+		t.Errorf("after the upload of an older snapshot: got %s, %v", n.StoredAsOf(), err)
+	}
+	if err := n.upload(t.Context(), []string{second}); err != nil || n.StoredAsOf() != n.ledger.View().Clock() {
+		t.Errorf("after the upload of the newest snapshot: got %s, %v", n.StoredAsOf(), err)
+	}
+}

@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // memory is what a node remembers of its backups. It is in the data directory and not beside
@@ -24,6 +26,9 @@ type memory struct {
 	RecoveryEpoch uint64 `json:"recovery_epoch,omitempty"` // of the last confirmed recovery that is in a backup
 	Inventory     string `json:"inventory,omitempty"`      // inventoryDigest of the newest backup
 	Access        string `json:"access,omitempty"`         // its accessDigest
+
+	AsOf         lifecycle.Instant `json:"as_of_ms,omitempty"`          // the cluster's clock in the newest backup
+	UploadedAsOf lifecycle.Instant `json:"uploaded_as_of_ms,omitempty"` // the same for the newest one that the hook has uploaded
 
 	Journal journalID `json:"journal,omitzero"`
 

@@ -81,6 +81,7 @@ func (s *Service) backUp(ctx context.Context, v *state.View, to []age.Recipient)
 	now := s.Clock()
 	return w, s.memory.change(func(m *memory) {
 		m.Written, m.File, m.Size = now, filepath.Base(w.File), w.Size
+		m.AsOf = v.Clock()
 		m.RecoveryEpoch, m.Inventory, m.Access = confirmedRecovery(v), inventoryDigest(v), accessDigest(v)
 	})
 }

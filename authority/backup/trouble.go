@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"time"
@@ -44,11 +45,14 @@ func (s *Service) Trouble() string {
 	if last.IsZero() {
 		last = s.memory.get().Since
 	}
+	c := s.Ledger.View().Cluster()
+	enabled := c != nil && c.Settings.Backup != nil
 	t := &s.troubles
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var why string
 	switch {
+	case enabled && errors.Is(t.state, ErrNoRecipients): // they have just been added, and the first attempt follows
 	case t.state != nil:
 		why = t.state.Error()
 	case !t.began.IsZero() && time.Since(t.began) > s.stalled:

@@ -48,16 +48,23 @@ func (s *Service) unscheduledDue(v *state.View, now time.Time) bool {
 }
 
 // accessDigest summarizes what decides whether a backup can be restored: who can decrypt it, the
-// admins who can sign the restore, and the nodes whose files the restore accepts. It omits tokens,
-// which cannot sign, and which every login creates.
+// admins who can sign the restore or its confirmation, and the nodes whose files the restore accepts.
+// It omits tokens without a signing key, which every login creates.
 func accessDigest(v *state.View) string {
 	var b []byte
 	if backup := v.Cluster().Settings.Backup; backup != nil {
 		b = fmt.Appendln(b, "recipients", backup.Recipients)
 	}
+	admins := map[string]bool{}
 	for _, p := range v.Principals() {
 		if p.RevokedAt == 0 && slices.Contains(p.Grants, lifecycle.Grant{Role: lifecycle.Admin, Keys: "*"}) {
+			admins[p.Name] = true
 			b = fmt.Appendln(b, "admin", p.Name, p.Certs, p.SSHKeys, p.Identities)
+		}
+	}
+	for _, t := range v.Tokens() {
+		if admins[t.Principal] && t.SigningKey != "" {
+			b = fmt.Appendln(b, "token", t.ID)
 		}
 	}
 	for _, n := range v.Nodes() {
@@ -66,7 +73,8 @@ func accessDigest(v *state.View) string {
 	return fmt.Sprintf("%x", sha256.Sum256(b))
 }
 
-// inventoryDigest summarizes the CA certificates, their parents' CRLs, the shared keys and the SSH CA keys.
+// inventoryDigest summarizes the CA certificates, their parents' CRLs, the shared keys with their active
+// versions, and the SSH CA keys.
 func inventoryDigest(v *state.View) string {
 	var b []byte
 	for _, ca := range v.CACerts("") {
@@ -79,7 +87,7 @@ func inventoryDigest(v *state.View) string {
 	v.EachKey("", func(k *lifecycle.Key) bool {
 		for _, version := range v.Versions(k.ID) {
 			if version.Shared != nil && version.Shared.KID != "" {
-				b = fmt.Appendln(b, "shared", version.Shared.KID, version.Shared.Holders, version.Shared.Escrow != nil)
+				b = fmt.Appendln(b, "shared", version.Shared.KID, version.Shared.Holders, version.Shared.Escrow != nil, version.Number == k.Active)
 			} else if k.Purpose == lifecycle.ForSSH {
 				for _, i := range v.PublicKeys(version) {
 					b = fmt.Appendln(b, "ssh", i.KID)

@@ -67,6 +67,34 @@ func TestInventoryDigest(t *testing.T) {
 	if inventoryDigest(n.ledger.View()) == before {
 		t.Error("a new shared key triggers no snapshot")
 	}
+
+	shared := n.ledger.View().Version("k", 1).Shared
+	for _, i := range n.intents("k", 1) {
+		n.ledger.Must(t, &command.BindInstance{Key: "k", Version: 1, Node: i.Node, CKAID: i.CKAID, SPKI: shared.SPKI, KID: shared.KID, Driver: "soft"})
+	}
+	before = inventoryDigest(n.ledger.View())
+	n.ledger.Must(t, &command.ActivateVersion{Key: "k", Version: 1})
+	if inventoryDigest(n.ledger.View()) == before {
+		t.Error("the activation of a shared version triggers no snapshot")
+	}
+}
+
+func TestAccessDigestCoversAdminsTokenKeys(t *testing.T) {
+	n := newNode(t)
+	if n.ledger.View().Cluster().Format < command.Format10 {
+		n.ledger.Must(t, &command.RaiseFormat{Format: command.Format10})
+	}
+	n.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "second", Kind: lifecycle.Person, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}}})
+	for id, key := range map[string]string{
+		"token-plain": "",
+		"token-keyed": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHwhFQ/Ga7U1HM3N/KkzPPxVt7WfOKXEzEdPOBOqvcqP",
+	} {
+		before, hash := accessDigest(n.ledger.View()), sha256.Sum256([]byte(id))
+		n.ledger.Must(t, &command.AddToken{ID: id, Principal: "second", Hash: hash[:], ExpiresAt: n.ledger.Clock().At().Add(lifecycle.Day), SigningKey: key})
+		if changed := accessDigest(n.ledger.View()) != before; changed != (key != "") {
+			t.Errorf("%s triggers a snapshot: %t", id, changed)
+		}
+	}
 }
 
 func (n *node) createSharedKey(t *testing.T, name lifecycle.KeyID) {
