@@ -135,7 +135,9 @@ type Report struct {
 	Disk DiskReport `json:"disk,omitzero"`
 
 	// From Format 10 on. Nodes of the last release reject these fields, so they are empty until then.
-	BackupPlace string `json:"backup_place,omitempty"` // whether its backups leave its machine
+	BackupPlace      string `json:"backup_place,omitempty"`      // whether its backups leave its machine
+	BackupAsOfMS     int64  `json:"backup_as_of_ms,omitempty"`   // the cluster's clock in its newest stored backup
+	AwaitsEncryption bool   `json:"awaits_encryption,omitempty"` // its identity is in plaintext, and it will encrypt it
 
 	Network *NetworkReport `json:"network,omitempty"` // only in response to ConfirmReq.Network
 }

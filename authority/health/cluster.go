@@ -52,7 +52,11 @@ func (p *problems) kitMissing() {
 	case c.Kit == nil:
 		p.add(warning, codeKitUnknown, "", createKitHint, "the cluster has no kit, so new keys are not escrowed, and a restore would not bring them back")
 	case c.EscrowKey() == nil && c.Format >= command.Format10:
-		p.add(warning, codeKitUnknown, "", recordKitHint, "the cluster has only the hash of its kit's escrow key, so new keys are not escrowed, and a restore would not bring them back")
+		hint := recordKitHint
+		if c.Kit.RootKeySHA256 == "" { // like the kit that cluster set-kit creates
+			hint = "chancery cluster set-kit --kit " + c.Name + "-kit/kit.pub, or with another copy of the kit's public file"
+		}
+		p.add(warning, codeKitUnknown, "", hint, "the cluster has only the hash of its kit's escrow key, so new keys are not escrowed, and a restore would not bring them back")
 	}
 }
 

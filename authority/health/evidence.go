@@ -30,6 +30,7 @@ type Storage struct {
 	AuditError  string
 	NoBackupDir bool
 	BackupPlace BackupPlace
+	BackupAsOf  lifecycle.Instant // the cluster's clock in its newest backup at that place; 0 = none
 	Lost        *LostEntries
 	Rollback    string // describes a detected rollback of the data directory
 

@@ -24,6 +24,12 @@ func init() {
 		ruleCase{"backups_off", nil, enableBackups},
 		ruleCase{"kit_unknown", warns(cluster, "", "the cluster has no kit"), enableBackups},
 		ruleCase{"kit_unknown", warns(cluster, "", "chancery cluster set-kit --kit kit.pub"), recordKit},
+		ruleCase{"kit_unknown", warns(cluster, "", "-kit/kit.pub"), func(w *world) {
+			recordKit(w)
+			kit := *w.View().Cluster().Kit
+			kit.RootKeySHA256 = ""
+			w.do(&command.SetSettings{Settings: w.View().Cluster().Settings, Kit: &kit})
+		}},
 		ruleCase{"kit_unknown", nil, func(w *world) {
 			recordKit(w)
 			kit := *w.View().Cluster().Kit

@@ -52,6 +52,8 @@ type NodeHealth struct {
 
 	BackupAt lifecycle.Instant // of its newest backup; 0 = none or unknown
 
+	AwaitsEncryption bool // its identity is in plaintext until the cluster has a backup
+
 	UnreachableIDPs map[string]string // why it could not fetch the keys of identity providers
 	FailingTasks    map[string]string // the last error of each background task that keeps failing
 
@@ -214,6 +216,10 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 			"%s could not write its rollback guard, so an older copy of its data directory might not be noticed: %s", n.Name, h.GuardTrouble)
 	}
 	p.guardMissing(n, h)
+	if h.AwaitsEncryption && p.hasBackup() { // it waits for one, and other rules report why there is none
+		p.add(warning, codeIdentityPlaintext, n.Name, "wait some seconds: chancery status --watch",
+			"%s has not encrypted its identity yet, so a copy of its data directory can impersonate it", n.Name)
+	}
 	if h.BackupTrouble != "" && p.View.Cluster().Settings.Backup != nil { // otherwise see backupsOff
 		p.add(warning, codeBackupFailed, n.Name, "fix the cause, then run on "+n.Name+": chancery backup now", "the backups of %s are not in order: %s", n.Name, h.BackupTrouble)
 	}
@@ -246,6 +252,12 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	if expires := lifecycle.Instant(h.CertExpiresAt.UnixMilli()); !h.CertExpiresAt.IsZero() && expires < p.Now.Add(2*lifecycle.Day) {
 		p.add(warning, codeCertificateExpiring, n.Name, "look at its log, on "+n.Name+": journalctl -u chancery", "the node certificate of %s expires at %s and was not renewed", n.Name, expires)
 	}
+}
+
+// hasBackup reports whether backups are enabled, and a node has written one.
+func (p *problems) hasBackup() bool {
+	hasWritten := func(n *lifecycle.Node) bool { return p.Known.Nodes[n.ID].BackupAt != 0 }
+	return p.View.Cluster().Settings.Backup != nil && slices.ContainsFunc(p.Members(), hasWritten)
 }
 
 // probationHint returns how a node on probation gets its vote back.

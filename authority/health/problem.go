@@ -47,6 +47,7 @@ const (
 	codeDiskSlow            Code = "disk_slow"
 	codeDiskLow             Code = "disk_low"
 	codeGuardMissing        Code = "guard_missing"
+	codeIdentityPlaintext   Code = "identity_plaintext"
 	codeBackupsOff          Code = "backups_off"
 	codeCredentialExpiring  Code = "credential_expiring"
 	codeNodeTLSMissing      Code = "node_tls_missing"

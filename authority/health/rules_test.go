@@ -120,6 +120,12 @@ var ruleCases = []ruleCase{
 	{"disk_low", nil, func(w *world) { w.node2.DiskFree, w.node2.DiskFull = 39<<20, true }},
 	{"guard_missing", warns(cluster, "node2", "neither its key store"), func(w *world) { w.node2.Guard = health.GuardUnsupported }},
 	{"guard_missing", nil, func(w *world) { w.others.Guard = health.GuardPresent }},
+	{"identity_plaintext", warns(cluster, "node2", "has not encrypted its identity"), func(w *world) {
+		enableBackups(w)
+		w.node2.AwaitsEncryption, w.others.BackupAt = true, 1
+	}},
+	{"identity_plaintext", nil, func(w *world) { enableBackups(w); w.node2.AwaitsEncryption = true }},
+	{"identity_plaintext", nil, func(w *world) { enableBackups(w); w.others.BackupAt = 1 }},
 	{"not_voting", critical(cluster, "node2", "its disk is old"), func(w *world) { w.node2.Probation = "its disk is old" }},
 	{"not_voting", critical(cluster, "n1", "hint of no_leader"), loseGuards},
 	{"no_leader", critical(cluster, "", "choose 2 of those nodes"), loseGuards},
@@ -170,8 +176,6 @@ var ruleCases = []ruleCase{
 	{"no_spare_voter", warns(cluster, "", "since the recovery one node has a vote"), func(w *world) { w.beginEpoch(false) }},
 	{"no_spare_voter", nil, func(w *world) { w.promote(1, 2) }},
 	{"no_spare_voter", nil, func(w *world) { w.promote(1); w.remove(1) }},
-	{"changes_unsigned", warns(cluster, "", "chancery cluster set signed_changes=required"), upgraded("")},
-	{"changes_unsigned", nil, upgraded(lifecycle.SignaturesOptional)},
 	{"timing_too_short", warns(cluster, "node2", "timing=wan"), roundTrip(lifecycle.TimingLocal, 80*time.Millisecond)},
 	{"timing_too_short", warns(cluster, "node2", "a nearer node"), roundTrip(lifecycle.TimingWAN, 400*time.Millisecond)},
 	{"timing_too_short", nil, roundTrip("", time.Millisecond)},
@@ -690,17 +694,5 @@ func replaceCorp(ago time.Duration) func(*world) {
 			w.do(&command.ActivateVersion{Key: "corp", Version: 2})
 		}
 		w.pass(ago)
-	}
-}
-
-// upgraded replaces the cluster with one that began in format 9, with the given value of signed_changes.
-func upgraded(choice lifecycle.SignedChanges) func(*world) {
-	return func(w *world) {
-		w.Ledger = ledgertest.New(w.t)
-		w.nodes = ledgertest.GenesisIn(w.t, w.Ledger, command.Format9, "node1")
-		w.status.Self, w.status.Leader = w.nodes[0], w.nodes[0]
-		settings := w.View().Cluster().Settings
-		settings.SignedChanges = choice
-		w.do(&command.SetSettings{Settings: settings}, &command.RaiseFormat{Format: command.Format10})
 	}
 }

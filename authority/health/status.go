@@ -18,6 +18,7 @@ type Status struct {
 	Keys         KeyScan
 	Dependents   *Dependents
 	Certificate  *x509.Certificate // with which the caller authenticated; nil for a token
+	TokenID      string            // of the caller's API token; empty for another credential
 
 	FenceLimit    lifecycle.Milliseconds // how long a fence may stay open
 	FenceWaitsFor map[uint64][]string    // names of the pending nodes, by the index of the fence

@@ -191,8 +191,14 @@ func TestRunningNodeEncryptsItsIdentity(t *testing.T) {
 	}
 	n := start(t, c)
 	requireOnly("without a backup", false)
+	if !n.daemon.awaitsEncryption() {
+		t.Error("the node does not report its plaintext identity")
+	}
 	earlierCopy := n.daemon.files.store
 	noError(t, n.daemon.encryptIdentity(t.Context()))
+	if n.daemon.awaitsEncryption() {
+		t.Error("the node still reports a plaintext identity")
+	}
 	noError(t, earlierCopy.WriteSecret(identity.OCSPKeyFile, must(earlierCopy.ReadSecret(identity.OCSPKeyFile))(t)))
 	requireOnly("while it runs", true)
 	n.stop(t)

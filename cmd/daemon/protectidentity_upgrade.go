@@ -24,7 +24,7 @@ const (
 // encryptIdentityLater encrypts the plaintext identity of an existing node, as soon as
 // mayEncryptIdentity allows it. The node keeps serving meanwhile.
 func (d *Daemon) encryptIdentityLater(ctx context.Context) {
-	if !d.config.protectsIdentityByDefault() || d.files.store.Encrypts() {
+	if !d.awaitsEncryption() {
 		return
 	}
 	reports := func() []cluster.Report { return d.node.Survey(ctx).Reports }
@@ -36,12 +36,18 @@ func (d *Daemon) encryptIdentityLater(ctx context.Context) {
 		err := d.encryptIdentity(ctx)
 		if err == nil || ctx.Err() != nil {
 			d.identityTrouble.Store(nil)
+			d.identitySettled.Store(err == nil)
 			return
 		}
 		d.log.Warn("encrypt the node's secrets", "err", err)
 		d.identityTrouble.Store(new(background.Line(err.Error(), 300) + ". To leave it in plaintext, set protect_identity = false under [keystore]"))
 		background.Sleep(ctx, identityRetry)
 	}
+}
+
+// awaitsEncryption reports whether the identity is in plaintext until encryptIdentityLater succeeds.
+func (d *Daemon) awaitsEncryption() bool {
+	return d.config.protectsIdentityByDefault() && !d.identitySettled.Load() && !d.files.store.Encrypts()
 }
 
 // mayEncryptIdentity reports whether a node may start to depend on its key store. A downgrade must no

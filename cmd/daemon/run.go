@@ -119,6 +119,7 @@ type Daemon struct {
 
 	backupsLeave       atomic.Bool            // see watchBackupPlace
 	identityTrouble    atomic.Pointer[string] // why encryptIdentityLater fails
+	identitySettled    atomic.Bool            // encryptIdentityLater has succeeded, or found that the key store cannot encrypt
 	identityKeyTrouble atomic.Pointer[string] // why the node could not start again; see watchIdentityKey
 
 	deprecated deprecated.Log

@@ -66,11 +66,16 @@ func networkHealth(r *cluster.NetworkReport) *health.Network {
 	return out
 }
 
-// reportRisks adds the free disk space, the state of the rollback guard, the place of the backups and the load on the key store.
+// reportRisks adds the free disk space, the state of the rollback guard, the backups and the identity,
+// and the load on the key store.
 func (d *Daemon) reportRisks(r *cluster.Report) {
 	r.DiskFree, r.Guard = d.reserve.Free(), string(d.guardState())
 	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format10 {
 		r.BackupPlace = string(d.backupPlace())
+		r.AwaitsEncryption = d.awaitsEncryption()
+		if s := d.backups.Load(); s != nil {
+			r.BackupAsOfMS = int64(s.StoredAsOf())
+		}
 	}
 	if signer := d.releasing.Load(); signer != nil {
 		r.Saturated = signer.QueueStats().Saturated
@@ -120,6 +125,8 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 	h.Storage.ArchiveProblem, h.Storage.ArchiveOverdue = r.ArchiveProblem, r.ArchiveOverdue
 	h.Storage.Rollback, h.BackupAt = r.Rollback, lifecycle.Instant(r.BackupMS)
 	h.Storage.BackupPlace = health.BackupPlace(r.BackupPlace)
+	h.Storage.BackupAsOf = lifecycle.Instant(r.BackupAsOfMS)
+	h.AwaitsEncryption = r.AwaitsEncryption
 	h.FailingTasks = r.FailingTasks
 	h.Disk = health.DiskSpeed{Sync: r.Disk.Sync(), Slow: r.Disk.Slow, Failing: r.Disk.Failing, Volume: r.Disk.Volume, WhyLeading: r.Disk.WhyLeading,
 		HandingOver: r.Disk.HandingOver()}

@@ -42,6 +42,7 @@ func (c *call) showStatus() (any, error) {
 		LastSnapshotAt: wire.AsTime(known.LastSnapshotAt), AnsweredBy: c.Node,
 		Position: transport.Position(c.snap.Position()), AsOf: wire.AsTime(c.snap.AsOf), Freshness: transport.FreshnessOf(c.snap),
 		OpenProposals: len(slices.DeleteFunc(c.snap.Proposals(), isInSet)), SignedChanges: cmp.Or(row.Settings.SignedChanges, lifecycle.SignaturesOptional)}
+	s.TokenID = c.caller.TokenID
 	if c.caller.TokenID == "" && c.caller.Admission.IDP == "" && c.r.TLS != nil && len(c.r.TLS.PeerCertificates) > 0 {
 		s.Certificate = c.r.TLS.PeerCertificates[0]
 	}
