@@ -453,11 +453,11 @@ package-test: deps-machines ## install, upgrade and remove the Debian package, a
 drill: deps-machines ## follow the installation guide and every disaster runbook on systemd machines (root)
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	  DIST=$$dir DPKG_DEB_COMPRESSOR_TYPE=none scripts/test/clock-overlay scripts/package-debian && \
-	  scripts/test/package-test "$$dir"/chancery_*.deb TestDrill TestGuidesInstalled TestKit TestMigration
+	  scripts/test/package-test "$$dir"/chancery_*.deb TestDefaults TestDrill TestGuidesInstalled TestKit TestMigration
 
 .PHONY: deps-machines
 deps-machines: # install the tools of scripts/test/test-machines
-	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap systemd-nspawn:systemd-container ip:iproute2 pgrep:procps
+	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap systemd-nspawn:systemd-container ip:iproute2 pgrep:procps bindfs:bindfs
 
 # The issuer for cert-manager is a module of its own. Its dependencies take minutes to compile, so
 # these targets use the flags of its release build, and `make test-all` only type-checks it.

@@ -14,6 +14,10 @@ import (
 // verifies its credentials. It needs a package with a movable clock.
 func TestDrill(t *testing.T) { runScenario(t, "drill.txt", machineShells(t)) }
 
+// TestDefaults installs a cluster without any option, loses each node in turn, and then loses all of
+// them. The same public keys must sign again, and revocations must reach nginx and sshd.
+func TestDefaults(t *testing.T) { runScenario(t, "defaults.txt", machineShells(t)) }
+
 // TestMigration moves a cluster with an online root to the production layout, under load.
 func TestMigration(t *testing.T) { runScenario(t, "migration.txt", machineShells(t)) }
 
@@ -53,7 +57,7 @@ func machineShells(t *testing.T) func(host string) *pageRun {
 			p.shell = []string{"machine", "shell", host}
 		}
 		p.startShell(t)
-		for _, name := range []string{"checks.sh", "guides.sh", "kit.sh", "monitoring.sh", "verifiers.sh"} {
+		for _, name := range []string{"checks.sh", "defaults.sh", "guides.sh", "kit.sh", "monitoring.sh", "verifiers.sh"} {
 			p.source(t, name)
 		}
 		if host == "monitor" {

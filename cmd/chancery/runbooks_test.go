@@ -23,7 +23,7 @@ func TestRunbooks(t *testing.T) {
 }
 
 // installedScenarios run on the Debian package, in make drill and make package-test.
-var installedScenarios = []string{"drill.txt", "guides.txt", "kit.txt", "migration.txt", "package.txt"}
+var installedScenarios = []string{"defaults.txt", "drill.txt", "guides.txt", "kit.txt", "migration.txt", "package.txt"}
 
 // TestRunbooksAreCovered fails if no scenario runs a command of docs/operations. The installation
 // and the disasters must be run on the installed package.
