@@ -57,7 +57,7 @@ func (c Cluster) shareByRotationHint(k *lifecycle.Key) string {
 	}
 	switch is := c.View.Issuer(k.ID); {
 	case is == nil:
-		return fmt.Sprintf("%s; then give its verifiers the new public key: chancery key export %s", hint, k.ID)
+		return fmt.Sprintf("%s; then give its verifiers the new public key: chancery key export %s --version %d", hint, k.ID, k.Newest+1)
 	case is.Kind == lifecycle.RootIssuer:
 		return fmt.Sprintf("%s; then give its verifiers the new root: chancery issuer show %s --roots FILE", hint, k.ID)
 	}

@@ -12,6 +12,11 @@ import (
 func init() {
 	ruleCases = append(ruleCases,
 		ruleCase{"key_not_shared", warns(key, "ci", "chancery key rotate ci --custody shared"), artifactKey(true, func(*command.CreateKey) {})},
+		ruleCase{"key_not_shared", warns(key, "ci", "chancery key export ci --version 2"), func(w *world) {
+			artifactKey(true, func(*command.CreateKey) {})(w)
+			w.bind("ci", 1, 0, 1, 2)
+			w.do(&command.ActivateVersion{Key: "ci", Version: 1})
+		}},
 		ruleCase{"key_not_shared", nil, artifactKey(false, func(*command.CreateKey) {})},
 		ruleCase{"key_not_shared", nil, artifactKey(true, func(c *command.CreateKey) { c.DeclinedSharing = true })},
 		ruleCase{"key_not_shared", nil, artifactKey(true, func(c *command.CreateKey) { c.Policy.Require = []string{lifecycle.NonExtractable} })},
