@@ -73,7 +73,7 @@ func revokeWithoutReplacement(s *cmdutil.Session, r wire.Replace, refusal error)
 	name, info := s.Arg(0), cmdutil.DescribeError(refusal)
 	revoke := wire.Revoke{Versions: r.Versions, Reason: r.Reason, CompromisedSince: r.CompromisedSince, Comment: r.Comment, Distrust: r.Distrust}
 	// The request ID of the command stays unused, so that the caller can repeat the replacement with it.
-	op, err := s.Conn.Revoke(s.Ctx, name, revoke, operation.WaitOptions(s, wire.Fenced)...)
+	op, err := s.Conn.Revoke(s.Ctx, name, revoke, client.Wait(wire.Fenced, s.Timeout/2))
 	switch {
 	case err != nil:
 		info.Message += fmt.Sprintf("; revoking %s without a replacement failed too: %v", name, err)
