@@ -159,6 +159,10 @@ func (c *call) clusterSteps(n *lifecycle.Node, responders []*lifecycle.Certifica
 	v := c.snap.View
 	steps := []wire.ManualStep{manualStep(wire.StopAccess, "chancery cluster ca --out ca.pem",
 		"Give the new CA bundle to every client that uses one. Until then, the attacker can impersonate a node to that client")}
+	if v.Cluster().Kit != nil {
+		steps = append(steps, manualStep(wire.StopAccess, health.CeremonyHint,
+			"Hold a ceremony after the removal. Until then, a restore with only the kit accepts a backup that the attacker has forged"))
+	}
 	var until lifecycle.Instant
 	for _, cert := range responders {
 		until = max(until, cert.NotAfter)
