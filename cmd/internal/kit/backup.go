@@ -17,7 +17,7 @@ import (
 // ErrUnknownSigner means that the kit cannot tell whether a backup is authentic.
 var ErrUnknownSigner = errors.New("the backup is not signed by a node that the kit knows, or that joined through one")
 
-// VerifyBackup returns the name of the member that signed a backup. Anyone can encrypt a file to
+// VerifyBackup returns the member that signed a backup: its name if the kit knows it, or else its ID. Anyone can encrypt a file to
 // the backup key, so only the signature shows that the backup is authentic. The signer must be a
 // member at the last ceremony, or a founder before the first one, or have joined through one since.
 func (k *Kit) VerifyBackup(i backup.Info) (node string, err error) {
@@ -35,7 +35,7 @@ func (k *Kit) VerifyBackup(i backup.Info) (node string, err error) {
 	if !i.Lineage.Proves(i.Cluster, signer, trusted, since) {
 		return "", ErrUnknownSigner
 	}
-	return cmp.Or(k.node(signer), i.Node), nil
+	return cmp.Or(k.node(signer), "node "+signer.Short()), nil
 }
 
 // trustedSigners returns the keys that may sign backups and endorse nodes, and when that list was complete.

@@ -229,7 +229,11 @@ func TestVerifyBackupOfLaterNode(t *testing.T) {
 			"another node's lineage":      {stolenLineage, false},
 			"altered time":                {backdated, false},
 		} {
-			if node, err := k.VerifyBackup(tc.backup); (err == nil) != tc.want || (tc.want && node != tc.backup.Node) {
+			signer := "node " + id(tc.backup.Node).Short() // the name in the backup is only a claim
+			if k.ClusterID != "" && tc.backup.Node == "n1" {
+				signer = "n1"
+			}
+			if node, err := k.VerifyBackup(tc.backup); (err == nil) != tc.want || (tc.want && node != signer) {
 				t.Errorf("%s: got %q, %v", name, node, err)
 			}
 		}

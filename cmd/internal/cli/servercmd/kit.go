@@ -4,6 +4,7 @@ package servercmd
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,8 +46,10 @@ func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer string, er
 	switch {
 	case err != nil && !errors.Is(err, kit.ErrUnknownSigner):
 		return "", cmdutil.CheckFailedf("%v", err)
-	case err == nil && s.Profile.CA == "":
+	case err == nil && s.Profile.CA == "" && node == i.Node:
 		return node + ", as the kit proves", nil
+	case err == nil && s.Profile.CA == "":
+		return fmt.Sprintf("%s, as the kit proves; it calls itself %s", node, i.Node), nil
 	}
 	kitErr := err
 	writer, err = origin(s, i)
