@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -103,6 +104,9 @@ func kitForInit(c *cli.Context, dir string) (source kit.Source, err error) {
 				return err
 			case !s.Interactive():
 				return nil
+			}
+			if _, err := os.Stat(filepath.Join(dir, kit.PublicFileName)); err == nil {
+				s.Notef("The kit in %s is from an earlier run, and cannot verify this cluster's backups until you have held one ceremony: chancery ceremony request --out request", dir)
 			}
 			create, err := custody.PrepareKit(s, dir)
 			source = ownedByCaller(create, dir)
