@@ -19,12 +19,18 @@ type lostKeys struct {
 	// A CA's former version still signs a CRL that the certificates below it need.
 	roots  map[lifecycle.KeyID]bool
 	former map[versionID]bool // the deactivated versions that a restore loses
-	cas    map[string]caLink  // the unrevoked CA certificates, by kid
+	cas    map[string]*caLink // the unrevoked CA certificates, by kid
+
+	replaced map[lifecycle.Serial]*caLink // by the serial numbers of their earlier certificates
 }
 
 type caLink struct {
 	version   versionID
 	parentKID string
+
+	// The certificates that the CA issued until boundAt have one of formerParentKIDs in their chain.
+	boundAt          lifecycle.Instant
+	formerParentKIDs []string
 }
 
 type versionID struct {
@@ -33,7 +39,8 @@ type versionID struct {
 }
 
 func newLostKeys() *lostKeys {
-	return &lostKeys{pinned: map[lifecycle.KeyID]bool{}, roots: map[lifecycle.KeyID]bool{}, former: map[versionID]bool{}, cas: map[string]caLink{}}
+	return &lostKeys{pinned: map[lifecycle.KeyID]bool{}, roots: map[lifecycle.KeyID]bool{}, former: map[versionID]bool{},
+		cas: map[string]*caLink{}, replaced: map[lifecycle.Serial]*caLink{}}
 }
 
 // LostKeys reads a decrypted backup, and describes each key version that verifiers pin and that has no
@@ -80,37 +87,72 @@ func (l *lostKeys) addRow(t state.Table, row []byte) error {
 			return err
 		}
 		if ca.Revocation == nil {
-			l.cas[ca.KID] = caLink{versionID{ca.Issuer, ca.Version}, ca.ParentKID}
+			l.addCA(&ca)
 		}
 	case state.TableTallies:
 		var tally lifecycle.CertTally
 		if err := command.Unmarshal(row, &tally); err != nil {
 			return err
 		}
-		l.addTally(&tally)
+		// A root's tally covers CA certificates, which stay valid for years after their last use.
+		if ca := l.cas[tally.KID]; ca != nil && !l.roots[ca.version.key] {
+			l.reportChain(ca, tally.LastNotAfter)
+		}
+	case state.TableCertificates:
+		if len(l.former) == 0 || len(l.replaced) == 0 {
+			return nil
+		}
+		var cert lifecycle.Certificate
+		if err := command.Unmarshal(row, &cert); err != nil {
+			return err
+		}
+		l.addCertificate(&cert)
 	}
 	return nil
 }
 
-// addTally reports the former versions in the chain of a CA that has valid certificates. A root's own
-// tally does not count, because it covers CA certificates, which stay valid for years after their last use.
-func (l *lostKeys) addTally(tally *lifecycle.CertTally) {
-	ca, ok := l.cas[tally.KID]
-	if !ok || l.roots[ca.version.key] || int64(tally.LastNotAfter) <= time.Now().UnixMilli() {
+func (l *lostKeys) addCA(ca *lifecycle.CACert) {
+	link := &caLink{version: versionID{ca.Issuer, ca.Version}, parentKID: ca.ParentKID, boundAt: ca.BoundAt}
+	l.cas[ca.KID] = link
+	for _, binding := range ca.FormerBindings {
+		if serial, ok := lifecycle.SerialOf(binding.Serial); ok {
+			l.replaced[serial] = link
+		}
+	}
+}
+
+// addCertificate finds the chains that a CA delivered before it moved to another parent. Serial numbers
+// begin with the time, so a CA's own certificate comes before those that it issued.
+func (l *lostKeys) addCertificate(cert *lifecycle.Certificate) {
+	if moved := l.replaced[cert.Serial]; moved != nil {
+		moved.formerParentKIDs = append(moved.formerParentKIDs, cert.IssuerKID)
+	}
+	if ca := l.cas[cert.IssuerKID]; ca != nil && cert.IntentAt <= ca.boundAt && cert.ToRenew() {
+		for _, kid := range ca.formerParentKIDs {
+			l.reportChain(l.cas[kid], cert.NotAfter)
+		}
+	}
+}
+
+// reportChain reports the former versions among ca, which may be nil, and the CAs above it, unless the
+// certificates that depend on them have expired.
+func (l *lostKeys) reportChain(ca *caLink, notAfter lifecycle.Instant) {
+	if int64(notAfter) <= time.Now().UnixMilli() {
 		return
 	}
-	for range len(l.cas) { // bounded, because CAs can certify each other
+	for range len(l.cas) { // bounded, because a damaged backup could have a cycle
+		if ca == nil {
+			return
+		}
 		if l.former[ca.version] {
 			delete(l.former, ca.version) // report it once
 			l.failures = append(l.failures, fmt.Sprintf("%s version %d has no escrow copy, so after a restore nothing signs the CRL for certificates that are valid until %s",
-				ca.version.key, ca.version.number, tally.LastNotAfter))
+				ca.version.key, ca.version.number, notAfter))
 		}
 		if l.roots[ca.version.key] {
 			return
 		}
-		if ca, ok = l.cas[ca.parentKID]; !ok {
-			return
-		}
+		ca = l.cas[ca.parentKID]
 	}
 }
 

@@ -95,3 +95,34 @@ func TestFormerRootVersionIsLostWhileCertificatesBelowItAreValid(t *testing.T) {
 		}
 	}
 }
+
+func TestFormerRootVersionIsLostForCertificatesFromBeforeAMove(t *testing.T) {
+	now := lifecycle.Instant(time.Now().UnixMilli())
+	movedAt := now.Add(-lifecycle.Day)
+	oldCACert, leaf := lifecycle.Serial{1, 1}, lifecycle.Serial{1, 2}
+	for issuedAt, want := range map[lifecycle.Instant]bool{movedAt.Add(-lifecycle.Hour): true, movedAt.Add(lifecycle.Hour): false} {
+		l := newLostKeys()
+		for _, row := range []struct {
+			table state.Table
+			value any
+		}{
+			{state.TableVersions, lifecycle.Version{Key: "root", Number: 1, State: lifecycle.Deactivated}},
+			{state.TableIssuers, lifecycle.Issuer{Name: "corp", Kind: lifecycle.IssuingIssuer}},
+			{state.TableIssuers, lifecycle.Issuer{Name: "root", Kind: lifecycle.RootIssuer}},
+			{state.TableCACerts, lifecycle.CACert{Issuer: "corp", Version: 1, KID: "corp-kid", ParentKID: "new-root", BoundAt: movedAt,
+				FormerBindings: []lifecycle.CABinding{{Serial: oldCACert[:]}}}},
+			{state.TableCACerts, lifecycle.CACert{Issuer: "root", Version: 1, KID: "old-root", ParentKID: "old-root"}},
+			{state.TableCACerts, lifecycle.CACert{Issuer: "root", Version: 2, KID: "new-root", ParentKID: "new-root"}},
+			{state.TableTallies, lifecycle.CertTally{KID: "corp-kid", LastNotAfter: now.Add(lifecycle.Day)}},
+			{state.TableCertificates, lifecycle.Certificate{Serial: oldCACert, IssuerKID: "old-root", Profile: lifecycle.ProfileCA, State: lifecycle.CertIssued}},
+			{state.TableCertificates, lifecycle.Certificate{Serial: leaf, IssuerKID: "corp-kid", Profile: "server", State: lifecycle.CertIssued, IntentAt: issuedAt, NotAfter: now.Add(lifecycle.Day)}},
+		} {
+			if err := l.addRow(row.table, command.Marshal(row.value)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if named := strings.HasPrefix(strings.Join(l.failures, ""), "root version 1 "); named != want {
+			t.Errorf("issued at %s: got the failures %q, want one: %t", issuedAt, l.failures, want)
+		}
+	}
+}
