@@ -99,16 +99,43 @@ func (p *problems) unsharedFormerCAs() {
 			continue // unsharedKey reports it, and a renewal would get the same chain
 		}
 		unshared := validity.unsharedInChain(ca, nil)
-		if unshared == nil || !p.Dependents.hasUnrenewedBelow(validity, ca, unshared) {
+		if unshared == nil {
 			continue
 		}
-		reported[ca.Issuer] = true
-		p.record(Problem{Code: codeKeyNotShared, Key: ca.Issuer,
-			Message: fmt.Sprintf("certificates that %s issued before %s depend on %s version %d, which is not shared, so the loss of a node or a restore stops their CRL",
-				ca.Issuer, max(version.DeactivatedAt, ca.BoundAt), unshared.Issuer, unshared.Version),
-			Hint: fmt.Sprintf("renew them, or wait until their holders do: chancery cert list --issuer %s --status current --leaf", ca.Issuer),
-		}, string(ca.Issuer), "")
+		if problem := p.dependentsOfUnshared(validity, ca, unshared); problem != nil {
+			reported[ca.Issuer] = true
+			p.record(*problem, string(ca.Issuer), "")
+		}
 	}
+}
+
+// dependentsOfUnshared returns a problem if ca may have a certificate without a successor whose chain
+// contains unshared. New certificates get a shared chain, so issuing does not restart the search.
+func (p *problems) dependentsOfUnshared(v *Validity, ca, unshared *lifecycle.CACert) *Problem {
+	before := p.View.Version(ca.Issuer, ca.Version).DeactivatedAt
+	if before == 0 {
+		before = p.View.ChainChangedAt(ca.KID)
+	}
+	problem := &Problem{Code: codeKeyNotShared, Key: ca.Issuer,
+		Message: fmt.Sprintf("certificates that %s issued before %s depend on %s version %d, which is not shared, so the loss of a node or a restore stops their CRL",
+			ca.Issuer, before, unshared.Issuer, unshared.Version),
+		Hint: fmt.Sprintf("renew them, or wait until their holders do: chancery cert list --issuer %s --status current --leaf", ca.Issuer)}
+
+	cert, complete := p.Dependents.findUnrenewed(v, searchID{kid: ca.KID, filter: unsharedChain}, fmt.Sprint(unshared.KID, before), state.MaxCertPage)
+	tally := p.View.CertTally(ca.KID)
+	unstoredUntil := min(tally.UnstoredUntil, before.Add(tally.UnstoredValidity))
+	switch {
+	case cert != nil:
+	case !complete:
+		problem.Message = "still checking whether " + problem.Message
+		problem.Hint = "run the command again to continue the search"
+	case p.Now <= unstoredUntil:
+		problem.Message = "unstored " + problem.Message
+		problem.Hint = fmt.Sprintf("wait until %s, when they have expired", unstoredUntil)
+	default:
+		return nil
+	}
+	return problem
 }
 
 // unsharedInChain returns the first CA that wasReplacedByShared in the chain that ca delivered with cert,
@@ -120,17 +147,6 @@ func (v *Validity) unsharedInChain(ca *lifecycle.CACert, cert *lifecycle.Certifi
 		}
 	}
 	return nil
-}
-
-// hasUnrenewedBelow reports whether ca may have a certificate without a successor whose chain is not
-// shared. New certificates get a shared chain, so issuing does not restart the search.
-func (d *Dependents) hasUnrenewedBelow(v *Validity, ca, unshared *lifecycle.CACert) bool {
-	tally := v.cluster.View.CertTally(ca.KID)
-	if tally.HasUnstored(v.cluster.Now) && v.cluster.View.Key(ca.Issuer).Active != ca.Version {
-		return true
-	}
-	_, complete := d.findUnrenewed(v, searchID{kid: ca.KID, filter: unsharedChain}, fmt.Sprint(unshared.KID, ca.BoundAt), state.DefaultCertPage)
-	return !complete
 }
 
 // wasReplacedByShared reports whether ca belongs to a version that is not shared and still signs CRLs,
