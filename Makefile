@@ -485,11 +485,17 @@ install-test: ## `go install` from a module proxy gives a binary that runs the R
 IMAGE = dist/chancery_$(VERSION)_oci.tar
 
 .PHONY: deploy-test
-deploy-test: helm-test restart-test sidecar-test verifier-pods helm-upgrade-test issuer-pods token-pods compose-test ## the Helm chart and the Kubernetes signer on real pods, and the Compose file on Docker (root, cgroup v1)
+deploy-test: helm-test helm-loss-test restart-test sidecar-test verifier-pods helm-upgrade-test issuer-pods token-pods compose-test ## the Helm chart and the Kubernetes signer on real pods, and the Compose file on Docker (root, cgroup v1)
 
 .PHONY: helm-test restart-test sidecar-test verifier-pods
 helm-test restart-test sidecar-test verifier-pods: deploy-tools
 	@scripts/test/with-pods $(IMAGE) scripts/test/$@
+
+.PHONY: helm-loss-test
+helm-loss-test: deploy-tools
+	@scripts/deps nginx:nginx-light sshd:openssh-server ssh:openssh-client
+	@scripts/test/with-pods $(IMAGE) scripts/test/$@ offline-root
+	@scripts/test/with-pods $(IMAGE) scripts/test/$@ online-root
 
 .PHONY: helm-upgrade-test
 helm-upgrade-test: deploy-tools
