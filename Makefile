@@ -216,7 +216,7 @@ kills: deps ## nodes killed at every step of bootstrap, of a rotation, of issuin
 .PHONY: upgrade
 upgrade: deps ## upgrade and downgrade the last release under load, and open each release's data
 	go vet -tags extended,upgrade ./integration
-	go test -tags extended,upgrade -count=1 -v -timeout 2h -run 'Test(Upgrade|Migration)$$' ./integration
+	go test -tags extended,upgrade -count=1 -v -timeout 2h -run 'Test(Upgrade|UpgradeByStatus|Migration)$$' ./integration
 
 # Prefix for a command whose processes share a wall clock that can be moved.
 MOVABLE_CLOCK = clock=$$(mktemp) && trap 'rm -f "$$clock"' EXIT && head -c 8 /dev/zero > "$$clock" && \
