@@ -53,7 +53,7 @@ func (p *pemFile) encodeFor(set *client.KeySet) (text []byte, problem error) {
 			active = trusted
 		}
 		if v.Version >= p.status.ActiveVersion && len(trusted) > 1 {
-			problem = fmt.Errorf("a PEM file requires one key pair, but version %d of %s has one per node: use --format=jwks, or run: chancery key rotate %[2]s --custody shared --escrow FILE",
+			problem = fmt.Errorf("a PEM file requires one key pair, but version %d of %s has one per node: use --format=jwks, or run: chancery key rotate %[2]s --custody shared",
 				v.Version, p.follower.Key)
 		}
 	}

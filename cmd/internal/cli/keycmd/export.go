@@ -158,7 +158,7 @@ func requireOneKeyPair(key *wire.Key, version uint64) error {
 			return &cmdutil.Error{
 				Cause: cmdutil.Usagef("version %d of %s has %d key pairs, one for each node, but OpenSSL and cosign read only one: select it with --kid, or export all with --format jwks or --format pem",
 					v.Version, key.Name, len(kids)),
-				ErrorInfo: cmdutil.ErrorInfo{Hint: fmt.Sprintf("to give all nodes the same key pair: chancery key rotate %s --custody shared --escrow FILE", key.Name)},
+				ErrorInfo: cmdutil.ErrorInfo{Hint: fmt.Sprintf("to give all nodes the same key pair: chancery key rotate %s --custody shared", key.Name)},
 			}
 		}
 	}
