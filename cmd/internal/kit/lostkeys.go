@@ -94,12 +94,9 @@ func (l *lostKeys) addRow(t state.Table, row []byte) error {
 		if err := command.Unmarshal(row, &tally); err != nil {
 			return err
 		}
-		// A root's tally covers CA certificates, which stay valid for years after their last use.
-		if ca := l.cas[tally.KID]; ca != nil && !l.roots[ca.version.key] {
-			l.reportChain(ca, tally.LastNotAfter)
-		}
+		l.reportChain(l.cas[tally.KID], tally.UnstoredUntil)
 	case state.TableCertificates:
-		if len(l.former) == 0 || len(l.replaced) == 0 {
+		if len(l.former) == 0 {
 			return nil
 		}
 		var cert lifecycle.Certificate
@@ -121,13 +118,21 @@ func (l *lostKeys) addCA(ca *lifecycle.CACert) {
 	}
 }
 
-// addCertificate finds the chains that a CA delivered before it moved to another parent. Serial numbers
-// begin with the time, so a CA's own certificate comes before those that it issued.
+// addCertificate checks the chain of a certificate that is in use, which it is until it is renewed or
+// revoked. Serial numbers begin with the time, so a CA's own certificate comes before those that it issued.
 func (l *lostKeys) addCertificate(cert *lifecycle.Certificate) {
 	if moved := l.replaced[cert.Serial]; moved != nil {
 		moved.formerParentKIDs = append(moved.formerParentKIDs, cert.IssuerKID)
 	}
-	if ca := l.cas[cert.IssuerKID]; ca != nil && cert.IntentAt <= ca.boundAt && cert.ToRenew() {
+	if cert.State == lifecycle.CertHeld { // it may be released
+		cert.State = lifecycle.CertIssued
+	}
+	ca := l.cas[cert.IssuerKID]
+	if ca == nil || !cert.ToRenew() {
+		return
+	}
+	l.reportChain(ca, cert.NotAfter)
+	if cert.IntentAt <= ca.boundAt {
 		for _, kid := range ca.formerParentKIDs {
 			l.reportChain(l.cas[kid], cert.NotAfter)
 		}
@@ -146,7 +151,7 @@ func (l *lostKeys) reportChain(ca *caLink, notAfter lifecycle.Instant) {
 		}
 		if l.former[ca.version] {
 			delete(l.former, ca.version) // report it once
-			l.failures = append(l.failures, fmt.Sprintf("%s version %d has no escrow copy, so after a restore nothing signs the CRL for certificates that are valid until %s",
+			l.failures = append(l.failures, fmt.Sprintf("%s version %d has no escrow copy, so after a restore nothing signs the CRL for certificates that have not been renewed; one is valid until %s",
 				ca.version.key, ca.version.number, notAfter))
 		}
 		if l.roots[ca.version.key] {

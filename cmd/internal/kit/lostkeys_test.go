@@ -56,7 +56,8 @@ func TestFormerCAVersionIsLostWhileItsCertificatesAreValid(t *testing.T) {
 			{state.TableVersions, lifecycle.Version{Key: "corp", Number: 1, State: lifecycle.Deactivated}},
 			{state.TableIssuers, lifecycle.Issuer{Name: "corp", Kind: lifecycle.IssuingIssuer}},
 			{state.TableCACerts, lifecycle.CACert{Issuer: "corp", Version: 1, KID: "kid"}},
-			{state.TableTallies, lifecycle.CertTally{KID: "kid", LastNotAfter: lastExpiry}},
+			{state.TableCertificates, lifecycle.Certificate{IssuerKID: "kid", State: lifecycle.CertIssued, NotAfter: now.Add(lifecycle.Day), ReplacedBy: &lifecycle.Serial{1}}},
+			{state.TableCertificates, lifecycle.Certificate{IssuerKID: "kid", State: lifecycle.CertIssued, NotAfter: lastExpiry}},
 		} {
 			if err := l.addRow(row.table, command.Marshal(row.value)); err != nil {
 				t.Fatal(err)
@@ -83,7 +84,7 @@ func TestFormerRootVersionIsLostWhileCertificatesBelowItAreValid(t *testing.T) {
 			{state.TableIssuers, lifecycle.Issuer{Name: "root", Kind: lifecycle.RootIssuer}},
 			{state.TableCACerts, lifecycle.CACert{Issuer: "corp", Version: 1, KID: "corp-kid", ParentKID: "root-kid"}},
 			{state.TableCACerts, lifecycle.CACert{Issuer: "root", Version: 1, KID: "root-kid", ParentKID: "root-kid"}},
-			{state.TableTallies, lifecycle.CertTally{KID: "corp-kid", LastNotAfter: lastExpiry}},
+			{state.TableTallies, lifecycle.CertTally{KID: "corp-kid", UnstoredUntil: lastExpiry}},
 			{state.TableTallies, lifecycle.CertTally{KID: "root-kid", LastNotAfter: now.Add(1000 * lifecycle.Day)}},
 		} {
 			if err := l.addRow(row.table, command.Marshal(row.value)); err != nil {
