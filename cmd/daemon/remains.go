@@ -48,7 +48,8 @@ func addRemains(s *cluster.Survivor, dir string, e *backup.Evidence) (lines []st
 
 // ownerProofFile is in the identity directory, and has the node's signature over ownerStatement. Like a
 // plaintext identity key, it shows that the data directory is that node's, so it never leaves the disk.
-// Unlike that key, it lets no one pose as the node.
+// Unlike that key, it lets no one pose as the node. It covers none of the directory's contents, because a
+// crashed node cannot sign its last entries; docs/security.md describes what a copy allows.
 const (
 	ownerProofFile      = "owner.proof"
 	ownerProofNamespace = "chancery-data-dir"
