@@ -22,3 +22,24 @@ func TestPlanReportsKitReplacedAfterUpgrade(t *testing.T) {
 		t.Errorf("manual steps: %+v", plan.Manual)
 	}
 }
+
+func TestRevokesAdmin(t *testing.T) {
+	approver, admin := []lifecycle.Grant{{Role: lifecycle.Approver, Keys: "*"}}, []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}
+	e := &Evidence{Proven: []Withdrawal{
+		{Record: &lifecycle.Withdrawal{Kind: lifecycle.PrincipalRevoked, Name: "alice"}},
+		{Record: &lifecycle.Withdrawal{Kind: lifecycle.PrincipalNarrowed, Name: "bob"}},
+	}}
+	for name, c := range map[string]struct {
+		signer lifecycle.Principal
+		want   bool
+	}{
+		"revoked":         {lifecycle.Principal{Name: "alice", Grants: admin, RevokedAt: 1}, true},
+		"needed approver": {lifecycle.Principal{Name: "alice", Grants: approver}, true},
+		"last admin":      {lifecycle.Principal{Name: "alice", Grants: admin}, false},
+		"only demoted":    {lifecycle.Principal{Name: "bob", Grants: approver}, false},
+	} {
+		if got := e.RevokesAdmin(&c.signer); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

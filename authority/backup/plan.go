@@ -71,6 +71,20 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	return p.Plan, err
 }
 
+// RevokesAdmin reports whether the plan has revoked p, a principal of its trial, or has taken p's admin
+// role instead because the approval rules depend on p.
+func (e *Evidence) RevokesAdmin(p *lifecycle.Principal) bool {
+	if p.RevokedAt != 0 {
+		return true
+	}
+	if slices.ContainsFunc(p.Grants, func(g lifecycle.Grant) bool { return g.Role == lifecycle.Admin }) {
+		return false // the cluster's last admin keeps the role
+	}
+	return slices.ContainsFunc(e.Proven, func(w Withdrawal) bool {
+		return w.Record.Kind == lifecycle.PrincipalRevoked && w.Record.Name == p.Name
+	})
+}
+
 // outstanding returns the withdrawals that the state lacks and that no later record has lifted. If
 // sameSigner is set, a node can lift only what it has reported itself.
 func outstanding(v *state.View, all []Withdrawal, sameSigner bool) (out []Withdrawal, err error) {

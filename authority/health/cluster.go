@@ -33,7 +33,10 @@ func (p *problems) backupsOff() {
 		return
 	}
 	hint := createKitHint
-	if c.Kit != nil {
+	switch {
+	case c.KitIsReplaced():
+		hint = recordNewestKitHint
+	case c.Kit != nil:
 		hint = recordKitHint
 	}
 	p.add(warning, codeBackupsOff, "", hint, "backups are not enabled: if all nodes are lost, the cluster's keys and records are lost with them")
@@ -43,6 +46,8 @@ func (p *problems) backupsOff() {
 const (
 	createKitHint = "on your workstation: chancery cluster set-kit; if you already have a kit, add --kit kit.pub"
 	recordKitHint = "chancery cluster set-kit --kit kit.pub, with the public file of the cluster's kit"
+
+	recordNewestKitHint = "chancery cluster set-kit --kit kit.pub, with the public file of the newest kit"
 )
 
 // kitMissing reports a cluster that cannot escrow new keys to a kit.
@@ -51,6 +56,8 @@ func (p *problems) kitMissing() {
 	case c.Kit == nil && c.Settings.Backup == nil: // backupsOff has the same remedy
 	case c.Kit == nil:
 		p.add(warning, codeKitUnknown, "", createKitHint, "the cluster has no kit, so new keys are not escrowed, and a restore would not bring them back")
+	case c.KitIsReplaced():
+		p.add(warning, codeKitUnknown, "", recordNewestKitHint, "the kit was replaced, but the recovery lost its successor, so new keys are not escrowed, and a restore would not bring them back")
 	case c.EscrowKey() == nil && c.Format >= command.Format10:
 		hint := recordKitHint
 		if c.Kit.RootKeySHA256 == "" { // like the kit that cluster set-kit creates

@@ -20,7 +20,7 @@ const replaceKitGuide = "docs/operations/lost-kit.md"
 // kitAccess reports a kit that cannot decrypt the next backup, or authorize its restore.
 func (p *problems) kitAccess() {
 	c := p.View.Cluster()
-	if c.Kit == nil {
+	if c.Kit == nil || c.KitIsReplaced() { // see kitMissing
 		return
 	}
 	// The hint omits the recorded keys. They come from a ceremony's response, and must not become a grant.
@@ -75,6 +75,8 @@ func (p *problems) hasSeparateEscrow(ver *lifecycle.Version) bool {
 func (c Cluster) escrowHint(ver *lifecycle.Version, kit *lifecycle.Kit) string {
 	k := c.View.Key(ver.Key)
 	switch {
+	case c.View.Cluster().KitIsReplaced():
+		return recordNewestKitHint
 	case !kitIsRecipient(c.View.Cluster()): // the recorded kit may be the one that is being replaced
 		return "give the kit its access back, or finish the move to a new kit: " + replaceKitGuide
 	case k.Sharing != nil && k.Sharing.EscrowKeyHash() != kit.EscrowKeySHA256:

@@ -215,7 +215,7 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, e *backup.Evidence, lo
 	if err != nil {
 		return nil, fmt.Errorf("plan what is withdrawn again: %w", err)
 	}
-	if a := t.View().Principal(head.Actor); o.Key != nil && a != nil && a.RevokedAt != 0 {
+	if a := t.View().Principal(head.Actor); o.Key != nil && a != nil && e.RevokesAdmin(a) {
 		return nil, fmt.Errorf("%s was revoked after this state was saved: pass the key of another admin to --sign-as", a.Name)
 	}
 	if o.EvidenceDir != "" {

@@ -135,6 +135,9 @@ type Cluster struct {
 	FormerKitEscrow []string `cbor:"34,keyasint,omitempty"`
 	// FormerKitKeys has the RecoveryKeySHA256 and BackupRecipient of each replaced kit. From Format 10 on.
 	FormerKitKeys []string `cbor:"35,keyasint,omitempty" json:",omitempty"`
+	// PausedBackup has the interval and retention of the setting backup, from when a recovery removes
+	// its last recipient until an admin turns backups on again. From Format 10 on.
+	PausedBackup *Backup `cbor:"36,keyasint,omitempty" json:",omitempty"`
 
 	// Format8At is when the format was raised to 8. It is 0 before that, and if the cluster began with it.
 	Format8At Instant `cbor:"40,keyasint,omitempty" json:",omitempty"`

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // RecoveryAdminName is the principal that has the kit's recovery key.
@@ -31,6 +32,12 @@ func (c *Cluster) EscrowKey() []byte {
 		return nil
 	}
 	return c.Kit.EscrowKey
+}
+
+// KitIsReplaced reports whether a recovery has found that the recorded kit was replaced. That kit may
+// have leaked, and stays recorded until an admin records its successor.
+func (c *Cluster) KitIsReplaced() bool {
+	return c.Kit != nil && slices.Contains(c.FormerKitKeys, c.Kit.RecoveryKeySHA256)
 }
 
 // SameKeys reports whether both records identify the same kit, with or without its EscrowKey.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -18,6 +19,30 @@ func noteFormerKit(row *lifecycle.Cluster, next *lifecycle.Kit) {
 	row.FormerKitKeys = append([]string(nil), slices.Compact(keys)...) // nil if empty, as after decoding
 }
 
+// resumeBackups gives the setting backup, in a copy of the cluster's row, the interval and retention
+// from before a recovery turned backups off, unless it has its own. With the default retention, the next
+// backup could delete files that the cluster was to keep.
+func resumeBackups(row *lifecycle.Cluster) {
+	paused := row.PausedBackup
+	if paused == nil || row.Settings.Backup == nil {
+		return
+	}
+	resumed := *row.Settings.Backup
+	resumed.Every = cmp.Or(resumed.Every, paused.Every)
+	resumed.Keep = cmp.Or(resumed.Keep, paused.Keep)
+	if resumed.Check() == nil { // a new value may conflict with a former one
+		row.Settings.Backup = &resumed
+	}
+	row.PausedBackup = nil
+}
+
+func backupRecipients(c *lifecycle.Cluster) []string {
+	if c.Settings.Backup == nil {
+		return nil
+	}
+	return c.Settings.Backup.Recipients
+}
+
 // offlineKeys records the backup recipients and the keys of a replaced kit that have lost their access.
 //
 // The removal of the kit's recovery key has its own record, but that one is encrypted to the former kit.
@@ -26,15 +51,19 @@ func (d *detector) offlineKeys(old, now *lifecycle.Cluster) {
 		return
 	}
 	w := lifecycle.Withdrawal{Kind: lifecycle.OfflineKeysRemoved, Name: lifecycle.OfflineKeysOfBackup}
-	if before, after := old.Settings.Backup, now.Settings.Backup; before != nil && after != nil {
-		for _, recipient := range before.Recipients {
-			if !slices.Contains(after.Recipients, recipient) {
-				w.OfflineKeys = append(w.OfflineKeys, recipient)
-			}
+	remaining := backupRecipients(now)
+	for _, recipient := range backupRecipients(old) {
+		if !slices.Contains(remaining, recipient) {
+			w.OfflineKeys = append(w.OfflineKeys, recipient)
 		}
 	}
 	if former := old.Kit; former != nil && now.Kit != nil && !former.SameKeys(now.Kit) {
 		w.Name = lifecycle.OfflineKeysOfKit
+		// An earlier entry may have removed the recipient by turning backups off, and then no node
+		// could write that entry's record to a file.
+		if !slices.Contains(slices.Concat(remaining, w.OfflineKeys, []string{now.Kit.BackupRecipient}), former.BackupRecipient) {
+			w.OfflineKeys = append(w.OfflineKeys, former.BackupRecipient)
+		}
 		if former.EscrowKeySHA256 != now.Kit.EscrowKeySHA256 {
 			w.OfflineKeys = append(w.OfflineKeys, former.EscrowKeySHA256)
 		}
@@ -60,10 +89,14 @@ func (x *tx) reapplyToOfflineKeys(w *lifecycle.Withdrawal) Outcome {
 		row.Settings.Backup = &narrowed
 		if len(narrowed.Recipients) == 0 {
 			row.Settings.Backup = nil
+			row.PausedBackup = &lifecycle.Backup{Every: b.Every, Keep: b.Keep}
 		}
 	}
 	var admin *lifecycle.Principal
 	if old.Kit != nil {
+		if w.Name == lifecycle.OfflineKeysOfKit && removed(old.Kit.EscrowKeySHA256) {
+			noteFormerKit(&row, new(lifecycle.Kit)) // the successor is unknown
+		}
 		if removed(old.Kit.EscrowKeySHA256) && old.EscrowKey() != nil {
 			hashes := *old.Kit
 			hashes.EscrowKey = nil
@@ -73,8 +106,9 @@ func (x *tx) reapplyToOfflineKeys(w *lifecycle.Withdrawal) Outcome {
 			admin = x.principal(holder.Name)
 		}
 	}
+	sameKit := row.Kit == old.Kit && row.KitIsReplaced() == old.KitIsReplaced()
 	switch {
-	case admin == nil && row.Kit == old.Kit && row.Settings.Backup == old.Settings.Backup:
+	case admin == nil && sameKit && row.Settings.Backup == old.Settings.Backup:
 		return unchanged()
 	case !x.recovering():
 		return needsReview("a replaced kit or a removed backup key has its access again: repeat the change")
@@ -89,7 +123,7 @@ func (x *tx) reapplyToOfflineKeys(w *lifecycle.Withdrawal) Outcome {
 	if admin != nil {
 		limit := principalAccess(admin)
 		limit.Certs = slices.DeleteFunc(slices.Clone(admin.Certs), func(key string) bool { return key == old.Kit.RecoveryKeySHA256 })
-		if o := x.narrowPrincipal(admin, *limit); !o.OK() {
+		if o := x.narrowPrincipal(admin, *limit, lifecycle.PrincipalNarrowed); !o.OK() {
 			caveat += "; the former kit can still act as " + admin.Name + " until you replace it"
 		}
 	}

@@ -67,10 +67,53 @@ func TestRecoveryRepeatsKitReplacement(t *testing.T) {
 		t.Errorf("during a recovery: %+v", g)
 	}
 	expectAccess("during a recovery", false)
+	if c := f.l.View().Cluster(); !c.KitIsReplaced() || !slices.Contains(c.FormerKitKeys, first.BackupRecipient) {
+		t.Errorf("keys of former kits: %q", c.FormerKitKeys)
+	}
 
 	f.replaceKit(second)
 	if g := f.ok(reapply).Groups[0]; g.Code != state.AlreadyExists {
 		t.Errorf("after the change was repeated: %+v", g)
+	}
+}
+
+func TestBackupTermsSurviveRecovery(t *testing.T) {
+	first, second := kitNamed("first"), kitNamed("second")
+	reapply := &command.ReapplyWithdrawals{Records: newKitFixture(t, first).replaceKit(second)}
+	const year = 365 * lifecycle.Day
+	for name, c := range map[string]struct{ set, want lifecycle.Backup }{
+		"omitted":     {want: lifecycle.Backup{Every: lifecycle.Day, Keep: year}},
+		"changed":     {set: lifecycle.Backup{Keep: 2 * year}, want: lifecycle.Backup{Every: lifecycle.Day, Keep: 2 * year}},
+		"conflicting": {set: lifecycle.Backup{Keep: lifecycle.Day}, want: lifecycle.Backup{Keep: lifecycle.Day}},
+	} {
+		f := newKitFixture(t, first)
+		f.ok(f.settings(func(s *lifecycle.Settings) {
+			s.Backup = &lifecycle.Backup{Every: lifecycle.Day, Keep: year, Recipients: []string{first.BackupRecipient}}
+		}))
+		f.recoverAs(ledgertest.Admin)
+		f.ok(reapply)
+		f.ok(f.settings(func(s *lifecycle.Settings) { s.PublicURL = "http://127.0.0.1" })) // backups stay off
+		c.set.Recipients = []string{second.BackupRecipient}
+		f.ok(f.settings(func(s *lifecycle.Settings) { s.Backup = &c.set }))
+		row := f.l.View().Cluster()
+		if got := row.Settings.Backup; got.Every != c.want.Every || got.Keep != c.want.Keep || row.PausedBackup != nil {
+			t.Errorf("%s: got %+v, paused %+v", name, got, row.PausedBackup)
+		}
+	}
+}
+
+func TestRecoveryRemovesRecipientAfterBackupsWereOff(t *testing.T) {
+	first := kitNamed("first")
+	lost := newKitFixture(t, first)
+	turnedOff := lost.recordsOfEntry(lost.ok(lost.settings(func(s *lifecycle.Settings) { s.Backup = nil })).Index)
+	replaced := lost.replaceKit(kitNamed("second"))
+	for _, records := range [][]lifecycle.Withdrawal{turnedOff, replaced} {
+		f := newKitFixture(t, first)
+		f.recoverAs(ledgertest.Admin)
+		f.ok(&command.ReapplyWithdrawals{Records: records})
+		if b := f.l.View().Cluster().Settings.Backup; b != nil {
+			t.Errorf("after %s, backups are encrypted to %q", &records[0], b.Recipients)
+		}
 	}
 }
 
@@ -100,5 +143,23 @@ func TestRecoverySignerStaysAdminUntilConfirmation(t *testing.T) {
 		if isAdmin := slices.Contains(f.l.View().RestoreKeys(), kit.RecoveryKeySHA256); isAdmin != staysAdmin || g.NeedsReview() != staysAdmin {
 			t.Errorf("after a recovery by %s: admin %t, %+v", signer, isAdmin, g)
 		}
+	}
+}
+
+func TestRevokedRecoverySignerLosesAdminRole(t *testing.T) {
+	f := newKitFixture(t, kitNamed("first"))
+	alice := approver("alice", ed25519Key("alice"))
+	alice.Principal.Grants = append(alice.Principal.Grants, lifecycle.Grant{Role: lifecycle.Admin, Keys: "*"})
+	f.ok(alice)
+	f.ok(f.settings(func(s *lifecycle.Settings) {
+		s.Approvals = allRules()
+		for i := range s.Approvals {
+			s.Approvals[i].Approvers, s.Approvals[i].Needs = []string{"alice"}, 1
+		}
+	}))
+	f.recoverAs("alice")
+	f.ok(&command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{{Kind: lifecycle.PrincipalRevoked, Name: "alice"}}})
+	if p := f.l.View().Principal("alice"); p.RevokedAt != 0 || len(p.Grants) != 1 || p.Grants[0].Role != lifecycle.Approver {
+		t.Errorf("got %+v, want only an approver", p)
 	}
 }

@@ -32,12 +32,12 @@ func (x *tx) reapplyToPrincipal(w *lifecycle.Withdrawal) Outcome {
 	case w.Partial:
 		limit := principalAccess(p)
 		limit.Grants = w.Remaining.Grants
-		if x.narrowPrincipal(p, *limit).OK() {
+		if x.narrowPrincipal(p, *limit, w.Kind).OK() {
 			return appliedWithCaveat("its roles are restricted again, but evidence from an older release does not say whether it also lost credentials")
 		}
 		return incompleteRecord()
 	}
-	o := x.narrowPrincipal(p, *w.Remaining)
+	o := x.narrowPrincipal(p, *w.Remaining, w.Kind)
 	rules, now := w.Remaining.Identities, x.principal(p.Name).Identities
 	if o.OK() && lifecycle.IdentitiesLost(p.Identities, now) && lifecycle.IdentitiesLost(rules, now) {
 		return appliedWithCaveat("a JWT rule is removed again, but its replacement is missing: add it with chancery principal grant " + p.Name + " --jwt IDENTITY")
@@ -68,13 +68,13 @@ func (x *tx) revokeOrRestrict(p *lifecycle.Principal) Outcome {
 	}
 	limit := principalAccess(p)
 	limit.Grants = nil
-	x.narrowPrincipal(p, *limit)
+	x.narrowPrincipal(p, *limit, lifecycle.PrincipalRevoked)
 	return needsReview("%s; its tokens are revoked; of its roles it keeps %v", o.Detail, x.principal(p.Name).Grants)
 }
 
 // narrowPrincipal removes the roles and credentials that limit lacks, except those without which
-// no admin could confirm the recovery.
-func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) Outcome {
+// no admin could confirm the recovery. cause is PrincipalNarrowed or PrincipalRevoked.
+func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining, cause lifecycle.WithdrawalKind) Outcome {
 	if !principalExceeds(p, &limit) {
 		return unchanged()
 	}
@@ -104,7 +104,8 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 	if r := x.Cluster().Recovery; r != nil && (r.Held || x.head.At <= r.Began.At) {
 		signer := sha256.Sum256(r.SPKI)
 		keep.Certs = slices.Concat(keep.Certs, []string{hex.EncodeToString(signer[:])})
-		if p.Name == r.Began.By && x.Cluster().Format >= command.Format10 { // the other admins' keys may be lost
+		// The other admins' keys may be lost. A revoked signer's key may be stolen, however.
+		if p.Name == r.Began.By && cause == lifecycle.PrincipalNarrowed && x.Cluster().Format >= command.Format10 {
 			keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Admin, p.Grants))
 		}
 	}
