@@ -83,6 +83,9 @@ func runClusterSetKit(s *cmdutil.Session) (err error) {
 	custody.ExtendTimeout(s)
 	result.Fingerprint = public.Fingerprint()
 	result.RecoveryAdmin, err = setKit(s, public, func() error {
+		if slices.Contains(cluster.FormerKitKeys, public.RecoveryKeySHA256()) {
+			return s.Confirm("This kit was replaced and may have leaked, but would get its access back", cluster.Name)
+		}
 		return s.Confirm("This replaces the cluster's kit, which then cannot restore new backups", cluster.Name)
 	})
 	if err != nil {
@@ -151,7 +154,8 @@ func setKit(s *cmdutil.Session, public *kit.Public, mayReplace func() error) (ad
 	if err != nil {
 		return "", err
 	}
-	if cluster.Kit != nil && !cluster.Kit.SameKeys(&record) {
+	wasReplaced := slices.Contains(cluster.FormerKitKeys, record.RecoveryKeySHA256) // after a recovery, it is still recorded
+	if wasReplaced || (cluster.Kit != nil && !cluster.Kit.SameKeys(&record)) {
 		if err := mayReplace(); err != nil {
 			return "", err
 		}
@@ -179,7 +183,7 @@ func setKit(s *cmdutil.Session, public *kit.Public, mayReplace func() error) (ad
 // backupsForKit returns the setting backup with the next kit's recipient in place of the former kit's.
 // current and former may be nil.
 func backupsForKit(current *lifecycle.Backup, former, next *lifecycle.Kit) *lifecycle.Backup {
-	b := lifecycle.Backup{Every: lifecycle.DefaultBackupEvery, Keep: lifecycle.DefaultBackupKeep}
+	var b lifecycle.Backup // the cluster uses the interval and retention from before a recovery, or the defaults
 	if current != nil {
 		b = *current
 	}
