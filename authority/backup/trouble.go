@@ -50,10 +50,11 @@ func (s *Service) Trouble() string {
 	t := &s.troubles
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// Recipients have just been added, and the first attempt with them follows.
+	outdated := enabled && errors.Is(t.state, ErrNoRecipients)
 	var why string
 	switch {
-	case enabled && errors.Is(t.state, ErrNoRecipients): // they have just been added, and the first attempt follows
-	case t.state != nil:
+	case t.state != nil && !outdated:
 		why = t.state.Error()
 	case !t.began.IsZero() && time.Since(t.began) > s.stalled:
 		why = s.Dir + " has not answered since " + t.began.UTC().Format(time.RFC3339)
