@@ -5,6 +5,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // BackupPlace says whether a node's backups would survive the loss of its machine. It is empty if
@@ -53,17 +54,59 @@ func (p *problems) backupsLocal() {
 // A new key is not reported, because a backup follows within seconds and no verifier depends on it yet.
 func (p *problems) backupBehind(n *lifecycle.Node) {
 	asOf := p.Known.Nodes[n.ID].Storage.BackupAsOf
-	isUnshared := func(v *lifecycle.Version) bool { return v.Shared == nil }
 	for _, escrowed := range p.Keys.ceremony.Keys {
 		ver := escrowed.Version
-		changedAt := ver.ActivatedAt
-		if ca := p.View.CACertByKID(ver.Shared.KID); ca != nil { // it may have moved below a shared parent since
-			changedAt = max(changedAt, ca.BoundAt)
-		}
-		if ver.State == lifecycle.Active && changedAt > asOf && slices.ContainsFunc(p.View.Versions(ver.Key), isUnshared) {
+		if ver.State == lifecycle.Active && (p.replacedUnsharedSince(ver, asOf) || p.leftUnsharedParentSince(ver, asOf)) {
 			p.add(warning, codeBackupBehind, "", "wait for the next backup, or run on "+n.Name+": chancery backup now",
 				"a key has moved to a shared version, and no backup since then has left the nodes, so a restore would not sign with that version")
 			return
 		}
 	}
+}
+
+// replacedUnsharedSince reports whether a version that is not shared was replaced after asOf, by active
+// or by a version between them.
+func (p *problems) replacedUnsharedSince(active *lifecycle.Version, asOf lifecycle.Instant) bool {
+	replacedAt := active.ActivatedAt
+	for _, former := range slices.Backward(p.View.Versions(active.Key)) {
+		if replacedAt <= asOf {
+			return false
+		}
+		if former.Number >= active.Number || former.ActivatedAt == 0 {
+			continue
+		}
+		if former.Shared == nil {
+			return true
+		}
+		replacedAt = former.ActivatedAt
+	}
+	return false
+}
+
+// leftUnsharedParentSince reports whether a CA's shared version has moved away from a parent that is not
+// shared after asOf. It also returns true if the CA's former certificates cannot be read.
+func (p *problems) leftUnsharedParentSince(active *lifecycle.Version, asOf lifecycle.Instant) bool {
+	hasUnsharedParent := func(link state.CALink) bool {
+		parent := link.Parent()
+		return parent != nil && p.View.Version(parent.Issuer, parent.Version).Shared == nil
+	}
+	ca := p.View.CACertByKID(active.Shared.KID)
+	if ca == nil || ca.BoundAt <= asOf || hasUnsharedParent(p.View.CurrentLink(ca)) {
+		return false
+	}
+	links, err := p.View.CALinks(ca)
+	if err != nil {
+		return true
+	}
+	replacedAt := ca.BoundAt
+	for _, former := range slices.Backward(links) {
+		if former.Kind != state.LinkFormer {
+			continue
+		}
+		if replacedAt > asOf && hasUnsharedParent(former) {
+			return true
+		}
+		replacedAt = former.Binding.At
+	}
+	return false
 }
