@@ -40,6 +40,7 @@ type call struct {
 	answer       func(addr string, h http.Header)
 	signer       ssh.Signer // signs the change instead of the caller's key; nil = none
 	unshared     bool       // see RefuseSharedCA
+	ownToken     bool       // see RefuseOtherPrincipal
 
 	// public calls go to public listeners. They send no credentials, and use only those parts
 	// of the answer that are signed.
@@ -64,6 +65,10 @@ func Plan() Option { return func(c *call) { c.query.Set(wire.QueryPlan, "true") 
 // RefuseSharedCA keeps CreateIssuer from signing the creation of a shared CA. Use it if the request cannot
 // specify its custody, because the cluster is too old for that field.
 func RefuseSharedCA() Option { return func(c *call) { c.unshared = true } }
+
+// RefuseOtherPrincipal keeps CreateToken from signing a token of any principal but the signer. Use it if
+// the principal's name came from a node. It cannot be combined with BreakGlass.
+func RefuseOtherPrincipal() Option { return func(c *call) { c.ownToken = true } }
 
 // Signed makes the client sign a change even if the cluster does not require it. With Plan, it only
 // checks that the caller has a registered signing key.

@@ -33,6 +33,9 @@ const maxSignatures = 3
 // errUnwantedSharing ends a call. Without a signature, the cluster would create the same shared CA.
 var errUnwantedSharing = errors.New("sign the change: the node planned a shared CA, which you did not request; run the command again")
 
+// errOtherPrincipal also ends a call, because the cluster might create that token without a signature.
+var errOtherPrincipal = errors.New("sign the change: the node reported another principal than yours, so nothing was signed: check that node for a compromise")
+
 // change carries out a call. It signs it if the client has a key, or if the leader requires that.
 func (c *Client) change(ctx context.Context, cl *call, out any) error {
 	if !cl.mutation {
@@ -82,7 +85,8 @@ func (c *Client) signAndSend(ctx context.Context, cl *call, out any) (unsignable
 			break // another signature would be rejected for the same reason
 		}
 		if signed, err = c.signChange(ctx, cl, refusal); err != nil {
-			return !errors.Is(err, errUnwantedSharing), err
+			final := errors.Is(err, errUnwantedSharing) || errors.Is(err, errOtherPrincipal)
+			return !final, err
 		}
 		_, err = c.do(ctx, cl, out)
 	}
@@ -165,6 +169,9 @@ func (c *Client) buildChange(cl *call, inputs *wire.SigningInputs) (*translate.S
 	}
 	if ca, ok := signable.Change.Body.(*command.CreateIssuer); ok && cl.unshared && ca.Key.Sharing != nil {
 		return nil, errUnwantedSharing
+	}
+	if t, ok := signable.Change.Body.(*command.AddToken); cl.ownToken && (!ok || t.Principal != signable.Change.Actor) {
+		return nil, errOtherPrincipal
 	}
 	return signable, cmp.Or(c.checkRead(cl, signable.Change), c.checkNodeNames(signable.Change))
 }

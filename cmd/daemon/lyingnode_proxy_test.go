@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -36,6 +37,9 @@ type lie struct {
 	twin     string // answer reads of this object with its twin
 	disguise bool   // and give the twin the requested name
 	swap     string // replace this value and its twin with each other in signing
+
+	tokenOwner  string // list every token as one of this principal
+	tokenExpiry bool   // list every token as valid for a year
 
 	escrow bool // replace the kit's escrow key with the node's own, and say that the caller chose it
 
@@ -159,7 +163,29 @@ func (n *lyingNode) read(r *http.Request) upstream {
 	if n.lie.disguise {
 		u.body = bytes.ReplaceAll(u.body, []byte(n.twins[n.lie.twin]), []byte(n.lie.twin))
 	}
+	if r.URL.Path == wire.PathTokens && u.status == http.StatusOK {
+		u.body = n.falsifyTokens(u.body)
+	}
 	return u
+}
+
+// falsifyTokens alters only a list of tokens, so that the caller still finds its own token in it.
+func (n *lyingNode) falsifyTokens(body []byte) []byte {
+	n.lies[lie{tokenOwner: "other"}] = true
+	n.lies[lie{tokenExpiry: true}] = true
+	var list wire.List[wire.Token]
+	if err := json.Unmarshal(body, &list); err != nil {
+		n.t.Error(err)
+	}
+	for i := range list.Items {
+		t := &list.Items[i]
+		t.Principal = cmp.Or(n.lie.tokenOwner, t.Principal)
+		if n.lie.tokenExpiry {
+			t.ExpiresAt = wire.AsTime(time.Now().AddDate(1, 0, 0))
+		}
+	}
+	body, _ = json.Marshal(list)
+	return body
 }
 
 // change answers an unsigned change. It drops the caller's preconditions, which bind only honest nodes.

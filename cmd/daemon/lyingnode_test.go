@@ -111,6 +111,7 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "principal ungrant bot --role operator:web", signs: 1, plan: &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "bot"}}},
 		{line: "token create job", signs: 1},
 		{line: "token create deploy --out new.token", signs: 1, as: "deploy"},
+		{line: "auth renew", signs: 1, as: "deploy", chosen: []string{"label"}},
 		{line: "key policy set web --owner deploy", signs: 1, as: "deploy"},
 		{line: "login --ssh-key ops --out login.token", signs: 1},
 		{line: "acme bind bot --issuer corp", signs: 1, chosen: []string{"secret-generation"},
@@ -187,7 +188,7 @@ func (f *liarFixture) cases() []liarCase {
 // notThroughLiar lists the commands that send a POST and have no case. No route of theirs can be signed.
 var notThroughLiar = []string{
 	"sign", "jwt sign", "verify", "jwt verify", "ssh sign", "ssh renew", "ssh revoke", "agent", "cert issue", "cert sign", "cert renew", "issuer csr",
-	"auth can-i", "auth renew", "console", "consumer confirm", "consumer run", "node rebuild", "scan",
+	"auth can-i", "console", "consumer confirm", "consumer run", "node rebuild", "scan",
 }
 
 // TestLyingNodeGainsNothing runs every changing command against a node that falsifies one field at a

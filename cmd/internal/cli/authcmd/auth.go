@@ -121,9 +121,13 @@ func newCmdAuthRenew() *cmdutil.Command {
 			The command replaces the certificate file and keeps the private key. You can renew a
 			certificate for up to 30 days after it expires.
 
-			If you are an admin with an API token, it replaces the token in its file with a new one that
-			has the same lifetime and a signing key. The former token stays valid.`,
+			If you are an admin with an API token, it replaces the token in its file with a new one. That
+			token has a signing key, unless you have an SSH key or an upgrade has not raised the cluster's
+			format yet. The former token stays valid. If the command was interrupted, run it again.`,
 		Examples: []string{"chancery auth renew"},
+		Flags: []cmdutil.Flag{
+			cmdutil.String("ttl", "expire the new API token after `DURATION`, such as 8h or 90d").DefaultText("30d"),
+		},
 		Sentence: "Renewed the credential of {name}",
 		Run:      renewCredential,
 	}
@@ -136,6 +140,9 @@ func renewCredential(s *cmdutil.Session) error {
 	}
 	if s.Profile.Cert == "" {
 		return cmdutil.Usagef("no credential is configured: specify --cert and --cert-key, --token-file, or a context that has them")
+	}
+	if s.IsSet("ttl") {
+		return cmdutil.Usagef("--ttl applies only to an API token, and you use a client certificate")
 	}
 	format, err := s.OutputFormat(s.Profile.Cert, fileformat.PEM, fileformat.DER)
 	if err != nil {

@@ -167,6 +167,9 @@ func createToken(s *cmdutil.Session) error {
 	if err := keyFile.write(t); err != nil {
 		return err
 	}
+	if file == nil && wouldGetTokenKey(s, t.Principal) {
+		s.Notef("warning: a printed token has no signing key, so it cannot make changes while signatures are required; to get one, use --out FILE")
+	}
 	summary := s.Summary(t.Principal)
 	addToken(summary, t)
 	receipt := tokenReceipt(t)

@@ -1,14 +1,18 @@
 package authcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -42,6 +46,21 @@ func mayHoldTokenKey(s *cmdutil.Session, name string) bool {
 	}
 	b, err := s.ReadFile(name, userinput.MaxKeyFile)
 	return err == nil && config.TokenKey(b).Public() != ""
+}
+
+// wouldGetTokenKey reports whether a principal depends on its tokens' keys to make changes. It only selects
+// a warning, so it waits briefly, and returns false if the principal cannot be read.
+func wouldGetTokenKey(s *cmdutil.Session, principal string) bool {
+	ctx, cancel := context.WithTimeout(s.Ctx, 2*time.Second)
+	defer cancel()
+	p, err := s.Conn.Principal(ctx, principal)
+	if err != nil || len(p.SSHKeys) > 0 {
+		return false
+	}
+	return slices.ContainsFunc(p.Roles, func(role string) bool {
+		grant, err := lifecycle.ParseGrant(role)
+		return err == nil && (grant.Role == lifecycle.Admin || grant.Role == lifecycle.Operator)
+	})
 }
 
 // options returns the options for the request that creates the token.

@@ -147,6 +147,34 @@ func (s *Session) Client() (*client.Client, error) {
 	if s.Conn != nil {
 		return s.Conn, nil
 	}
+	conn, err := s.newClient(s.TokenSource)
+	if err != nil {
+		return nil, err
+	}
+	s.anchor(conn)
+	s.Conn = conn
+	return conn, nil
+}
+
+// ClientWithToken returns a second client, which authenticates with another token and sees every change
+// that the session's client has seen. The caller must close it.
+func (s *Session) ClientWithToken(bearer client.Bearer) (*client.Client, error) {
+	first, err := s.Client()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := s.newClient(func(context.Context) (client.Bearer, error) { return bearer, nil })
+	if err != nil {
+		return nil, err
+	}
+	if epoch, index := first.Seen(); epoch > 0 {
+		conn.Anchor(epoch, index)
+	}
+	return conn, nil
+}
+
+// newClient connects with the session's profile. If source is nil, the profile also provides the token.
+func (s *Session) newClient(source client.TokenSource) (*client.Client, error) {
 	if len(s.Profile.Addrs) == 0 {
 		return nil, ErrNoCluster
 	}
@@ -156,7 +184,7 @@ func (s *Session) Client() (*client.Client, error) {
 	}
 	cfg := client.Config{
 		Addrs: s.Profile.Addrs, Public: s.Profile.Public, CAFile: s.Profile.CA, CacheDir: memberCacheDir(), AllNodes: s.Profile.SavedAddrs,
-		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile, TokenSource: s.TokenSource,
+		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile, TokenSource: source,
 		SignAs: s.signAs(), FallbackKey: s.storedKey(),
 		Timeout: s.Timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.onResponse, OnRecovery: s.onRecovery, Dial: DialNode,
 		Logger: slog.New(slog.NewTextHandler(s.ErrOut, &slog.HandlerOptions{Level: level})),
@@ -169,8 +197,6 @@ func (s *Session) Client() (*client.Client, error) {
 	if err != nil {
 		return nil, explainCAFlag(err, cfg.CAFile)
 	}
-	s.anchor(conn)
-	s.Conn = conn
 	return conn, nil
 }
 
