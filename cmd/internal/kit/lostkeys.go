@@ -31,6 +31,7 @@ type caLink struct {
 	// The certificates that the CA issued until boundAt have one of formerParentKIDs in their chain.
 	boundAt          lifecycle.Instant
 	formerParentKIDs []string
+	unstoredUntil    lifecycle.Instant // when the unstored ones among them have expired
 }
 
 type versionID struct {
@@ -94,7 +95,10 @@ func (l *lostKeys) addRow(t state.Table, row []byte) error {
 		if err := command.Unmarshal(row, &tally); err != nil {
 			return err
 		}
-		l.reportChain(l.cas[tally.KID], tally.UnstoredUntil)
+		if ca := l.cas[tally.KID]; ca != nil {
+			ca.unstoredUntil = min(tally.UnstoredUntil, ca.boundAt.Add(tally.UnstoredValidity))
+			l.reportChain(ca, tally.UnstoredUntil)
+		}
 	case state.TableCertificates:
 		if len(l.former) == 0 {
 			return nil
@@ -123,6 +127,7 @@ func (l *lostKeys) addCA(ca *lifecycle.CACert) {
 func (l *lostKeys) addCertificate(cert *lifecycle.Certificate) {
 	if moved := l.replaced[cert.Serial]; moved != nil {
 		moved.formerParentKIDs = append(moved.formerParentKIDs, cert.IssuerKID)
+		l.reportChain(l.cas[cert.IssuerKID], moved.unstoredUntil)
 	}
 	if cert.State == lifecycle.CertHeld { // it may be released
 		cert.State = lifecycle.CertIssued
@@ -151,7 +156,7 @@ func (l *lostKeys) reportChain(ca *caLink, notAfter lifecycle.Instant) {
 		}
 		if l.former[ca.version] {
 			delete(l.former, ca.version) // report it once
-			l.failures = append(l.failures, fmt.Sprintf("%s version %d has no escrow copy, so after a restore nothing signs the CRL for certificates that have not been renewed; one is valid until %s",
+			l.failures = append(l.failures, fmt.Sprintf("%s version %d has no escrow copy, so after a restore nothing signs the CRL for certificates that are still in use, one of them until %s (renew them, or revoke those that were reissued)",
 				ca.version.key, ca.version.number, notAfter))
 		}
 		if l.roots[ca.version.key] {
