@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -41,12 +42,23 @@ func (p *problems) requireSignaturesHint(adminSigns bool) string {
 	case !permanent && p.View.Cluster().Kit == nil:
 		return "first add a kit, because no admin has a key that could sign a recovery: chancery cluster set-kit"
 	case token != nil && !token.SignsChanges(p.Now) && p.View.GetsTokenKey(token.Principal):
-		return "first replace your API token with one that has a signing key: chancery auth renew"
+		return "first replace your API token with one that has a signing key: " + p.renewTokenHint(token)
 	case permanent || adminSigns || token != nil:
 		return "see who is affected: " + require + " --plan; then run: " + require
 	}
 	return "an admin with an API token can run chancery auth renew, and then " + require +
 		"; if the admins have only single sign-on or a workload's JWT, register an SSH key for one, or run chancery cluster set signed_changes=optional"
+}
+
+// renewTokenHint returns a command that renews a token without shortening the time that it has left.
+func (p *problems) renewTokenHint(t *lifecycle.Token) string {
+	const renew = "chancery auth renew"
+	left := lifecycle.Milliseconds(t.ExpiresAt - p.Now)
+	if left <= compose.TokenTTL {
+		return renew
+	}
+	wholeDays := (left + lifecycle.Day - 1) / lifecycle.Day * lifecycle.Day
+	return fmt.Sprintf("%s --ttl %s", renew, min(wholeDays, p.View.Cluster().Settings.MaxTokenTTL))
 }
 
 // adminAPIToken returns the caller's token, if the caller is an admin of all keys and the token is not a login.

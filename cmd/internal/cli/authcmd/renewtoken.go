@@ -17,11 +17,15 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+const formerSuffix = ".former"
+
 // A tokenRenewal replaces the caller's API token, in its token file or context file.
 //
 // The caller may have no other credential, and a token and its key cannot be replaced in one step. So the
 // new pair is first stored in FILE.renewal and FILE.renewal.key. It is copied to FILE only after it has
 // authenticated a request, and is removed last. A run that finds FILE.renewal continues with that token.
+//
+// A compromised node can pretend that the new token works, so the former pair is kept in FILE.former.
 type tokenRenewal struct {
 	s      *cmdutil.Session
 	conn   *client.Client // uses the token in path
@@ -41,6 +45,11 @@ func renewToken(s *cmdutil.Session) error {
 		return err
 	}
 	r := &tokenRenewal{s: s, conn: conn, path: s.Profile.TokenFile, staged: s.Profile.TokenFile + ".renewal"}
+	for _, name := range []string{r.path, r.path + config.TokenKeySuffix} {
+		if target, err := os.Readlink(name); err == nil {
+			return cmdutil.Usagef("%s is a symbolic link to %s, which would keep the former token: specify the real file instead", name, target)
+		}
+	}
 	if keyFile := r.path + config.TokenKeySuffix; s.ContextFileToken() == nil && !mayHoldTokenKey(s, keyFile) {
 		return cmdutil.Usagef("%s is needed for the new token's signing key, but contains something else: move it aside", keyFile)
 	}
@@ -71,6 +80,9 @@ func (r *tokenRenewal) start(ttl lifecycle.Milliseconds) (*wire.Token, error) {
 	if r.former, err = ownAPIToken(r.s, r.conn); err != nil {
 		return nil, err
 	}
+	if err := r.keepFormer(); err != nil {
+		return nil, err
+	}
 	ctx, cancel := withGracePeriod(r.s.Ctx, tokenGracePeriod)
 	defer cancel()
 	// A node has reported the former token, so the client checks the principal, and ignores the lifetime.
@@ -91,6 +103,20 @@ func (r *tokenRenewal) start(ttl lifecycle.Milliseconds) (*wire.Token, error) {
 		return nil, fmt.Errorf("check the new token: %w; %s is unchanged, so run chancery auth renew again", err, r.path)
 	}
 	return t, r.install(next)
+}
+
+// keepFormer copies the caller's file, and its key if there is one.
+func (r *tokenRenewal) keepFormer() error {
+	for _, suffix := range []string{"", config.TokenKeySuffix} {
+		b, err := os.ReadFile(r.path + suffix)
+		if err == nil {
+			err = writePrivate(r.path+formerSuffix+suffix, b)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("keep a copy of the former token: %w", err)
+		}
+	}
+	return nil
 }
 
 // resume finishes an earlier run. It returns nil if there is no staged token, or if the cluster rejects it.
@@ -230,6 +256,9 @@ func (r *tokenRenewal) report(t *wire.Token) error {
 		r.s.Notef("warning: the new token has no signing key: tokens get one only after an upgrade has raised the cluster's format, " +
 			"and only if the principal has no SSH key; if you need one, run chancery auth renew again after the raise")
 	}
+	if r.former != nil && t.ExpiresAt < r.former.ExpiresAt && !r.s.IsSet("ttl") {
+		r.s.Notef("warning: the new token expires before the former one; for a longer lifetime, run chancery auth renew --ttl DURATION")
+	}
 	v := output.View{Value: t, Names: []string{t.Principal}, Summary: r.s.Summary(t.Principal)}
 	v.AddField("principal", t.Principal)
 	v.AddField("token", t.ID)
@@ -239,6 +268,8 @@ func (r *tokenRenewal) report(t *wire.Token) error {
 	v.Summary.AddField("File", r.path)
 	if r.former != nil {
 		v.AddField("former token", r.former.ID+", valid until "+output.Time(r.former.ExpiresAt))
+		v.AddField("former file", r.path+formerSuffix)
+		v.Summary.AddField("Former token", r.path+formerSuffix)
 		v.Summary.Next = output.Step{Label: "If nothing else uses the former token, revoke it", Command: "chancery token revoke " + r.former.ID}
 	}
 	return r.s.Print(v)
