@@ -162,6 +162,48 @@ func TestTunnel(t *testing.T) {
 	}
 }
 
+// kubectl port-forward exits after one of its connections is reset.
+func TestEndedTunnelDoesNotResetTheCaller(t *testing.T) {
+	signer, replacement := signerAndReplacement(t)
+	config := signer.server.Client().Transport.(*http.Transport).TLSClientConfig
+	outer, err := tls.Dial("tcp", replacement.server.Listener.Addr().String(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer outer.Close()
+	req := httptest.NewRequest("GET", wire.PathTunnel+"?to="+signer.server.Listener.Addr().String(), nil)
+	req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {wire.TunnelProtocol}, "Authorization": {"Bearer " + secrets["signer"]}}
+	if err := req.Write(outer); err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(outer), req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := resp.Body.Close(); err != nil || resp.StatusCode != http.StatusSwitchingProtocols {
+		t.Fatalf("got %s, %v", resp.Status, err)
+	}
+
+	began := time.Now()
+	if _, err := io.WriteString(outer, "not a handshake, so the member disconnects"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.Copy(io.Discard, outer); err != nil {
+		t.Fatal(err)
+	}
+	// A closed socket responds to the first write with a reset, which fails the next.
+	for range 3 {
+		time.Sleep(10 * time.Millisecond)
+		_, err := io.WriteString(outer, "late")
+		if time.Since(began) >= tunnelLinger {
+			t.Skip("the machine is too slow to write before the node closes the connection")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // A member chooses its own address, so that address may lead to any service.
 func TestTunnelRequiresNodeAtAddress(t *testing.T) {
 	_, replacement := signerAndReplacement(t)

@@ -23,6 +23,9 @@ const (
 	tunnelDialTimeout = 2 * time.Second
 	// tunnelCheckInterval need not fit into a fence, because a tunnel grants only a connection.
 	tunnelCheckInterval = time.Second
+	// tunnelLinger is how long an ended tunnel discards what the caller still sends. Closing a socket
+	// with unread data resets the connection, and kubectl port-forward exits after one reset.
+	tunnelLinger = 500 * time.Millisecond
 )
 
 func init() {
@@ -105,10 +108,20 @@ func (c *call) tunnel() (any, error) {
 		_, _ = io.Copy(dst, src) // any error ends the tunnel
 		done <- struct{}{}
 	}
-	copying.Go(func() { pipe(member, buffered) })
-	copying.Go(func() { pipe(stallWriter{caller}, member) })
+	copying.Go(func() {
+		pipe(member, buffered)
+		_, _ = io.Copy(io.Discard, buffered) // see tunnelLinger
+	})
+	copying.Go(func() {
+		pipe(stallWriter{caller}, member)
+		if conn, ok := caller.(interface{ CloseWrite() error }); ok {
+			_ = conn.CloseWrite() // if it fails, closing the connection tells the caller
+		}
+	})
 	c.awaitTunnelEnd(done)
-	_, _ = member.Close(), caller.Close() // unblocks the copies
+	_ = member.Close() // nothing passes from now on
+	linger := time.AfterFunc(tunnelLinger, func() { _ = caller.Close() })
+	defer linger.Stop()
 	copying.Wait()
 	return nil, nil //nolint:nilnil // the response is written
 }
