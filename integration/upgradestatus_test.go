@@ -290,7 +290,7 @@ func (c *defaultCluster) restoreOnNewNode(evidence string) {
 	}
 	n := c.layOut()
 	withKit := []string{"--kit", "lab-kit/kit", "--password-file", "lab-kit/kit.passphrase"}
-	c.adminRuns(append([]string{"restore", "--rehearse", "--evidence", evidence}, withKit...)...)
+	c.adminRuns(append([]string{"restore", "--rehearse", "--config", n.config, "--evidence", evidence}, withKit...)...)
 	c.adminRuns(append([]string{"restore", "--config", n.config, "--evidence", evidence}, withKit...)...)
 	c.startRestored(n)
 	c.adminRuns("context", "add", "restored", "--addr", n.api, "--ca", c.path("ca.pem"), "--token-file", adminTokenFile)
