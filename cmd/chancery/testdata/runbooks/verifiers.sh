@@ -24,15 +24,14 @@ now() { faketime -f "+$(clock_offset)" "$@"; }
 # declare_keys prints what the drill adds to pki.toml. With the issuer tls, that is ten shared keys.
 # Certificates last a year or more, so that only their revocation makes a verifier reject them.
 declare_keys() {
-	local key why=$'owner = "pki@example.com"\nreason = "drill"' shared=$'custody = "shared"\nescrow = "escrow.pub"'
+	local key why=$'owner = "pki@example.com"\nreason = "drill"'
 	for key in "${ARTIFACT_KEYS[@]}"; do
-		printf '%s\n' "[keys.$key]" 'purpose = "artifact"' "$shared" "$why"
+		printf '%s\n' "[keys.$key]" 'purpose = "artifact"' "$why"
 	done
 	cat <<-END
 		[keys.people]
 		purpose = "ssh"
 		policy = { max_ttl = "366d", verify_window = "366d" }
-		$shared
 		$why
 		[keys.sessions]
 		purpose = "token"
