@@ -62,7 +62,7 @@ outage() {
 is_firing() { alerts | grep -E "^$1(:|$)" >/dev/null; }
 
 # problems CODE... checks that status settles on exactly these problems, and that the alerts agree.
-# Without problems, it also runs the dashboard's queries.
+# A CODE that ends with "?" may be absent. Without problems, it also runs the dashboard's queries.
 problems() {
 	eventually has_problems "$@" 2>/dev/null || { chancery status; return 1; }
 	await_evaluation
@@ -70,7 +70,12 @@ problems() {
 	eventually alerts_match_status || eventually alerts_match_status || { chancery status; alerts; return 1; }
 	(($#)) || check_dashboard
 }
-has_problems() { [[ $(chancery status -o json | jq -r '[.problems[].code] | unique | join(" ")') == "$*" ]]; }
+has_problems() {
+	[[ $(chancery status -o json | jq --arg codes "$*" '
+		[$codes | scan("\\S+")] as $all
+		| [$all[] | select(endswith("?")) | rtrimstr("?")] as $optional
+		| ([.problems[].code] | unique) - $optional == [$all[] | select(endswith("?") | not)]') == true ]]
+}
 
 # alerts_match_status wants an alert for each problem, except for that of the caller's own certificate,
 # which no node knows. Any other critical alert needs a critical problem, or one of the two warnings
