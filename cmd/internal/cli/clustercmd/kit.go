@@ -129,7 +129,8 @@ func currentMembers(s *cmdutil.Session, conn *client.Client) (members kit.Founde
 		}
 		for _, n := range page.Items {
 			members.LastJoin = max(members.LastJoin, lifecycle.Instant(n.Joined.At))
-			if drained := n.Status == lifecycle.Quarantined && n.DrainedUntil != 0; n.Status == lifecycle.Member || drained {
+			drained := n.Status == lifecycle.Quarantined && n.DrainedUntil != 0
+			if n.Status == lifecycle.Member || drained {
 				members.Keys = append(members.Keys, lifecycle.NodeID(n.ID))
 			}
 		}
